@@ -50,6 +50,7 @@ pub fn small_config(folder: &Path) -> BookieConfig {
         journal_file_bytes: 96 * 1024,
         journal_group_bytes: 16 * 1024,
         journal_marker_delay: Duration::from_secs(1000),
+        journal_run_bytes_min: 2000,
         write_cache_bytes: 64 * 1024,
         read_cache_bytes: 48 * 1024,
         checkpoint_interval: Duration::from_secs(1000),

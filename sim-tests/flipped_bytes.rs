@@ -117,6 +117,29 @@ fn in_entry_logs_while_the_bookie_runs() {
 }
 
 #[test]
+fn in_kept_journal_files_and_the_index_is_made_from_them() {
+    let keeping = |plan: &mut Plan| {
+        three(plan);
+        plan.journal_keep_files = 50;
+        plan.journal_keep_time = Duration::from_secs(3600);
+        plan.journal_run_bytes_min = 1;
+    };
+    scenario_with(Topology::Swarm, keeping, |mut stage| async move {
+        let acknowledged = published(&mut stage, 80).await;
+        stage.pass(Duration::from_secs(15)).await;
+        damaged_while_down(&mut stage, |stage| {
+            let machine = stage.machine(DAMAGED);
+            assert!(machine.rot(ends_in("entries"), 1).is_empty(), "nothing was copied");
+            assert!(!machine.rot(ends_in("journal"), 400).is_empty());
+            assert!(machine.break_indexes(|_| true));
+        })
+        .await;
+        assert_eq!(gave_up_because(&stage), None);
+        filled_again(&mut stage, &acknowledged).await;
+    });
+}
+
+#[test]
 fn in_entry_logs_and_the_index_is_made_from_them() {
     scenario_with(Topology::Swarm, three, |mut stage| async move {
         let acknowledged = published(&mut stage, 80).await;

@@ -53,6 +53,30 @@ fn old_messages_expire_and_younger_ones_stay() {
 }
 
 #[test]
+fn consumed_ledgers_end_early_and_those_of_a_backlog_do_not() {
+    scenario_with(
+        Topology::Standalone,
+        |plan| {
+            plan.ledger_entries_max = 1000;
+            plan.consumed_ledger_age_max = Duration::from_secs(20);
+        },
+        |mut stage| async move {
+            stage.keep_everything().await;
+            for _ in 0..4 {
+                stage.publish(5).await;
+                stage.pass(Duration::from_secs(60)).await;
+            }
+            let stats = stage.admin("GET", &format!("{PATH}/internalStats"), "").await;
+            assert_eq!(stats["ledgers"].as_array().unwrap().len(), 2);
+            stage.admin("POST", &format!("{PATH}/subscription/keeper/skip_all"), "").await;
+            stage.pass(Duration::from_secs(100)).await;
+            stage.publish(1).await;
+            wait_for(&mut stage, async |stage| stored_entries(stage).await == 1).await;
+        },
+    );
+}
+
+#[test]
 fn retention_keeps_acknowledged_messages() {
     scenario_with(
         Topology::Standalone,

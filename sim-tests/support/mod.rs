@@ -80,6 +80,8 @@ pub fn scripted(seed: u64, topology: Topology) -> Plan {
         journal_group_bytes: 64 * 1024,
         entry_log_bytes: 2 * 1024 * 1024,
         garbage_interval: Duration::from_secs(5),
+        journal_keep_files: 0,
+        consumed_ledger_age_max: Duration::from_secs(24 * 3600),
         ..Plan::draw(seed, topology)
     }
 }

@@ -30,7 +30,7 @@ pub(super) fn add(shared: &Arc<Shared>, batch: AddBatch, sink: Arc<dyn AddSink>)
         return answer(shared, &batch, sink.as_ref(), Err(AddError::Overloaded));
     }
     shared.tell(BookieStep::Takes(&batch));
-    let item = AddItem { ledger: Arc::clone(&ledger), batch, bytes, sink };
+    let item = AddItem { ledger: Arc::clone(&ledger), batch, bytes, offset: 0, sink };
     // The check and the insertion happen under one lock: every add that passes the check is in the
     // queue before any later fence, so a client that has fenced the ledger can read the entry.
     let info = ledger.info();

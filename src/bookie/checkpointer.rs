@@ -6,6 +6,9 @@
 //! the ledger log, replace the checkpoint file (which records how much of the other files is
 //! valid), release journal files. After a failure the half stays frozen, and the next checkpoint
 //! starts with the same half and the same marks.
+//!
+//! Entries of busy ledgers are not written: their runs refer to the journal's files, which the
+//! checkpoint file then lists like entry logs (`kept_files.rs`).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,13 +16,13 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
-use super::journal::JournalFiles;
+use super::journal::{JournalFileId, JournalFiles};
 use super::shared::Shared;
 use super::storage::{
     CheckpointFile, EntryLogWriter, LedgerLogPlace, LedgerLogWriter, LogUse, Pace, Run,
 };
 use super::write_cache::Half;
-use crate::domain::{EntryId, LedgerId};
+use crate::domain::LedgerId;
 use crate::runtime::{DiskError, DiskResult, IndexError, Mailbox, ShutdownSignal};
 use crate::{in_state, invariant, reached};
 
@@ -28,7 +31,7 @@ const RETRY_WAIT: Duration = Duration::from_millis(500);
 /// A log is compacted when a smaller part of it is in use, in percent.
 const COMPACT_BELOW_PERCENT: u64 = 20;
 /// The number of bytes copied before the index is updated.
-const COMPACT_BYTES: u64 = 32 * 1024 * 1024;
+const COMPACT_BYTES: usize = 32 * 1024 * 1024;
 
 /// The reason why a checkpoint did not complete.
 #[derive(Debug, thiserror::Error)]
@@ -95,7 +98,7 @@ impl Checkpointer {
         loop {
             self.note_free_space().await;
             if !std::mem::take(&mut has_just_made_one)
-                && let Err(error) = self.checkpoint_if_due(true).await
+                && let Err(error) = self.upkeep().await
             {
                 reached!("bookie: checkpoint failed");
                 tracing::warn!(%error, "the checkpoint failed");
@@ -150,12 +153,65 @@ impl Checkpointer {
             journals.push(free);
         }
         self.shared.spaces.note(&journals, &ledgers);
+        self.shared.kept.lock().note_free_space(&journals);
+    }
+
+    /// Performs the periodic work.
+    async fn upkeep(&mut self) -> Result<(), CheckpointError> {
+        // First, because on a full disk the checkpoint needs the space of spare files.
+        let retired = self.retire().await;
+        self.checkpoint_if_due(true).await?;
+        self.settle().await?;
+        Ok(retired?)
+    }
+
+    /// Settles the journal files that are due. To bound its rate, one call copies about as much as a
+    /// checkpoint.
+    async fn settle(&mut self) -> Result<(), CheckpointError> {
+        let shared = Arc::clone(&self.shared);
+        let now = shared.runtime.clock.now();
+        let due = shared.kept.lock().due(now);
+        let mut copied = 0;
+        for log in due {
+            // Copies must not take the space that checkpoints need to free any.
+            let has_room = shared.spaces.free_bytes() >= shared.config.free_space_low_bytes;
+            if !has_room || copied >= shared.config.write_cache_bytes as u64 {
+                break;
+            }
+            reached!("bookie: journal file settled");
+            copied += shared.index.log_use(log).bytes;
+            self.compact(log, true).await?;
+            if shared.index.log_use(log).runs > 0 {
+                shared.kept.lock().postpone(log, now);
+            }
+        }
+        self.release_unused_files().await
+    }
+
+    /// Releases the kept journal files that the index does not refer to.
+    async fn release_unused_files(&mut self) -> Result<(), CheckpointError> {
+        let shared = Arc::clone(&self.shared);
+        let mut unused: Vec<u64> = shared.kept.lock().extents().map(|(log, _)| log).collect();
+        unused.retain(|log| shared.index.log_use(*log).runs == 0);
+        for log in &unused {
+            shared.kept.lock().release(*log);
+            shared.logs.close(*log);
+        }
+        // Also true if an earlier call could not replace the checkpoint file.
+        let mut listed = self.last.extents.range(JournalFileId::FIRST_LOG..);
+        if listed.any(|(log, _)| !shared.kept.lock().holds(*log)) {
+            invariant!(!self.index_unflushed, "the index on disk may refer to a released file");
+            shared.read_cache.forget_logs(&unused);
+            self.replace_file(self.last.clone()).await?;
+            self.retire().await?;
+        }
+        Ok(())
     }
 
     async fn checkpoint_if_due(&mut self, paced: bool) -> Result<(), CheckpointError> {
         let due = {
             let cache = self.shared.cache.lock();
-            *cache.synced() != self.last.marks || !cache.is_empty()
+            *cache.synced() != self.last.marks || !cache.is_empty() || self.index_unflushed
         };
         if due { self.checkpoint(paced).await } else { Ok(()) }
     }
@@ -182,27 +238,55 @@ impl Checkpointer {
         Ok(())
     }
 
-    /// Releases the journal files below the marks. A failure in one journal does not affect the
-    /// others.
+    /// Gives up the journal files that the checkpoint file does not need. A failure in one journal
+    /// does not affect the others.
     async fn retire(&self) -> DiskResult<()> {
         let mut result = Ok(());
-        for (files, mark) in self.journals.iter().zip(self.last.marks.iter()) {
-            result = result.and(files.retire(mark.file).await);
+        let now = self.shared.runtime.clock.now();
+        for (journal, files) in self.journals.iter().enumerate() {
+            let spare_bytes = self.shared.kept.lock().spare_bytes(journal, now);
+            let is_needed = |file| self.last.needs(journal, file);
+            result = result.and(files.retire(is_needed, spare_bytes).await);
         }
         result
     }
 
-    /// Writes and syncs a half's entries, then adds their runs to the index and flushes it.
+    /// Keeps or writes a half's entries, then adds their runs to the index and flushes it.
     async fn store(&mut self, half: &Half, paced: bool) -> Result<(), CheckpointError> {
         if half.is_empty() && !self.index_unflushed {
             return Ok(());
         }
-        let shared = Arc::clone(&self.shared);
+        let mut runs = self.keep(half);
+        let kept = runs.iter().map(|run| run.ledger).collect();
+        runs.extend(self.write(half, &kept, paced).await?);
+        self.put_in_index(&runs).await
+    }
+
+    /// Chooses the entries of a half that stay in the journal, and returns their runs.
+    fn keep(&self, half: &Half) -> Vec<Run> {
+        let shared = &self.shared;
+        let (config, now) = (&shared.config, shared.runtime.clock.now());
+        let mut busy = half.journal_runs(config.journal_run_bytes_min, config.formats.writes);
+        busy.retain(|runs| {
+            let ledger = runs.first().and_then(|run| shared.ledgers.find(run.ledger));
+            ledger.is_some_and(|ledger| !ledger.info().deleted)
+                && shared.kept.lock().keep(runs, now)
+        });
+        busy.into_iter().flatten().collect()
+    }
+
+    /// Writes and syncs the entries of a half, except those of the `kept` ledgers.
+    async fn write(
+        &mut self,
+        half: &Half,
+        kept: &BTreeSet<LedgerId>,
+        paced: bool,
+    ) -> DiskResult<Vec<Run>> {
+        let shared = &self.shared;
         let pressure = || shared.cache.pressure();
         let pace = Pace { clock: &shared.runtime.clock, pressure: &pressure };
-        let pace = paced.then_some(&pace);
-        let runs = self.writer.write_half(half, |ledger| shared.place(ledger), pace).await?;
-        self.put_in_index(&runs).await
+        let place = |ledger| if kept.contains(&ledger) { None } else { shared.place(ledger) };
+        self.writer.write_half(half, place, paced.then_some(&pace)).await
     }
 
     /// Writes the ledgers that changed to the ledger log and syncs it. It then covers every journal
@@ -250,6 +334,7 @@ impl Checkpointer {
             next.extents.last_key_value().is_none_or(|(log, _)| *log < next.next_log),
             "the id of an entry log would be used again"
         );
+        next.extents.extend(self.shared.kept.lock().extents());
         let disk = &self.shared.runtime.disk;
         next.write(disk, &self.shared.config.ledger_directory).await?;
         self.last = next;
@@ -273,6 +358,7 @@ impl Checkpointer {
             shared.index.flush().await?;
             shared.gone().retain(|ledger| !gone.contains(ledger));
         }
+        self.release_unused_files().await?;
         let logs = self.writer.extents().clone();
         for (log, extent) in &logs {
             if self.writer.is_current(*log) {
@@ -281,7 +367,8 @@ impl Checkpointer {
             let LogUse { runs, bytes } = shared.index.log_use(*log);
             let little = bytes.saturating_mul(100) < extent * COMPACT_BELOW_PERCENT;
             if runs > 0 && little && !stop.is_triggered() {
-                self.compact(*log).await?;
+                reached!("bookie: entry log compacted");
+                self.compact(*log, false).await?;
             }
         }
         self.remove_unused_logs().await
@@ -322,45 +409,29 @@ impl Checkpointer {
         Ok(())
     }
 
-    /// Copies the used part of a log to the current log. The old log remains until no run refers to
-    /// it, and the new log is in the checkpoint file before the index refers to it.
-    async fn compact(&mut self, log: u64) -> Result<(), CheckpointError> {
+    /// Copies the used part of an entry log or journal file to the current log. The old file remains
+    /// until no run refers to it, and the new log is in the checkpoint file before the index refers to it.
+    async fn compact(&mut self, log: u64, paced: bool) -> Result<(), CheckpointError> {
         let _state = in_state!("bookie: compaction");
         let shared = Arc::clone(&self.shared);
-        let mut from = (LedgerId(0), EntryId::FIRST);
-        loop {
+        let mut runs = shared.poison_on_error(shared.index.runs_in(log))?.into_iter().peekable();
+        while runs.peek().is_some() {
             let mut half = Half::default();
-            let mut copied = 0;
-            let mut done = false;
-            while copied < COMPACT_BYTES && !done {
-                let page = shared.poison_on_error(shared.index.page(from.0, from.1))?;
-                let Some(last) = page.last() else {
-                    done = true;
-                    continue;
-                };
-                from = (last.ledger, last.first.next());
-                for run in page.iter().filter(|run| run.log == log) {
-                    match super::read::read_whole_run(&shared, run).await {
-                        Ok(entries) => half.insert(run.ledger, &entries),
-                        Err(error) => {
-                            // A damaged or unreadable run stays in the old log.
-                            tracing::warn!(%error, log, "a damaged run was not compacted");
-                            continue;
-                        }
-                    }
-                    copied += u64::from(run.length);
+            while half.bytes() < COMPACT_BYTES
+                && let Some(run) = runs.next()
+            {
+                match super::read::read_whole_run(&shared, &run).await {
+                    Ok(entries) => half.insert(run.ledger, &entries),
+                    // A damaged or unreadable run stays in the old file.
+                    Err(error) => tracing::warn!(%error, "a damaged run was not copied"),
                 }
             }
             if !half.is_empty() {
-                reached!("bookie: entry log compacted");
-                let runs =
-                    self.writer.write_half(&half, |ledger| shared.place(ledger), None).await?;
+                let copies = self.write(&half, &BTreeSet::new(), paced).await?;
                 self.replace_file(self.last.clone()).await?;
-                self.put_in_index(&runs).await?;
-            }
-            if done {
-                return Ok(());
+                self.put_in_index(&copies).await?;
             }
         }
+        Ok(())
     }
 }

@@ -46,6 +46,16 @@ settings! {
         /// writers use other bookies.
         #[allowed(1 << 20..=64 << 30)]
         pub journal_queue_bytes: usize = 64 << 20,
+        /// Time for which the entries of busy ledgers stay in the journal's files. Only those that
+        /// still exist afterwards are written a second time, to the entry log.
+        #[allowed(SECOND..=TEN_YEARS)]
+        pub journal_keep_time: Duration = 600 * SECOND,
+        /// Disk space of each journal for such files; at most half of the free space is used.
+        /// Beyond it, and with 0, entries are copied to the entry log at once.
+        pub journal_keep_bytes: u64 = 8 << 30,
+        /// A ledger is busy if one read of the journal returns at least so much of it on average.
+        #[internal]
+        pub journal_run_bytes_min: u64 = 64 << 10,
         /// Size of each half of the write cache. A full half is flushed to the entry log.
         #[allowed(1 << 20..=64 << 30)]
         pub write_cache_bytes: usize = 64 << 20,

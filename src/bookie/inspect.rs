@@ -7,8 +7,8 @@ use std::path::Path;
 use serde::Serialize;
 
 use super::journal::{
-    GROUP_ALIGNMENT, GROUP_HEADER_BYTES, GroupDamage, GroupHeader, Window, journal_file_id,
-    journal_file_name,
+    GROUP_ALIGNMENT, GROUP_HEADER_BYTES, GroupDamage, GroupHeader, JournalFileId, Window,
+    journal_file_id, journal_file_name,
 };
 use super::ledger_state::{FenceState, LedgerInfo};
 use super::record::{RECORD_HEADER_BYTES_MAX, RecordHeader, RecordKind};
@@ -122,6 +122,8 @@ pub struct CheckpointSummary {
     pub marks: Vec<JournalMark>,
     /// Id and valid length of each entry log.
     pub entry_logs: Vec<(u64, u64)>,
+    /// Journal (counted from 1), id and valid length of each file that is kept for its entries.
+    pub kept_files: Vec<(usize, u64, u64)>,
     /// The ledgers in id order.
     pub ledgers: Vec<LedgerSummary>,
 }
@@ -284,10 +286,18 @@ fn summarize(file: CheckpointFile, ledgers: BTreeMap<LedgerId, LedgerInfo>) -> C
         offset: mark.offset,
         sequence: mark.sequence,
     });
+    let (mut entry_logs, mut kept_files) = (Vec::new(), Vec::new());
+    for (log, extent) in file.extents {
+        match JournalFileId::of_log(log) {
+            Some(id) => kept_files.push((id.journal + 1, id.file, extent)),
+            None => entry_logs.push((log, extent)),
+        }
+    }
     CheckpointSummary {
         number: file.number,
         marks: marks.collect(),
-        entry_logs: file.extents.into_iter().collect(),
+        entry_logs,
+        kept_files,
         ledgers: ledgers.collect(),
     }
 }

@@ -10,6 +10,7 @@ mod fence;
 mod garbage;
 pub mod inspect;
 mod journal;
+mod kept_files;
 mod ledger_state;
 mod observer;
 mod read;

@@ -1,7 +1,9 @@
-//! Reading entries: from both halves of the write cache, then through the index from the read cache
-//! or the entry log.
+//! Reading entries: from both halves of the write cache, then through the index from the read cache,
+//! an entry log or a kept journal file.
 
 use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
 
 use super::ledger_state::LedgerState;
 use super::record::{RecordKind, split_any_record};
@@ -11,7 +13,7 @@ use super::write_cache::ReadBudget;
 use crate::domain::{Entry, EntryId, ReadError, ReadRequest};
 use crate::{invariant, reached};
 
-/// A lookup can return a log that was compacted and removed in the meantime; the next lookup then
+/// A lookup can return a log that was compacted or settled in the meantime; the next lookup then
 /// returns the new place.
 const ATTEMPTS_MAX: u32 = 3;
 
@@ -65,6 +67,8 @@ async fn read_run(
             None => {}
         }
         let before = entries.len();
+        // A reader with such large requests gains nothing by the cache.
+        let ahead = if u64::from(request.bytes_max) - budget.bytes >= ahead { 0 } else { ahead };
         match read_part(shared, &run, next, ahead, &mut budget, &mut entries).await {
             Ok(more) if !more || entries.len() == before => return Ok(entries),
             Ok(_) => failed_attempts = 0,
@@ -137,13 +141,10 @@ async fn read_part(
     budget: &mut ReadBudget,
     out: &mut Vec<Entry>,
 ) -> Result<bool, ReadError> {
-    let unknown = |error: crate::runtime::DiskError| ReadError::Unknown(error.to_string());
-    let file = shared.logs.open(run.log).await.map_err(unknown)?;
     let entries_max = if ahead > 0 { u32::MAX } else { budget.entries };
     let bytes_max = ahead.max(budget.bytes + budget.bytes / 8);
     let (start, length, mut wanted) = run.part(first, entries_max, bytes_max);
-    let bytes =
-        file.read_at(run.offset + u64::from(start), length as usize).await.map_err(unknown)?;
+    let bytes = read_records(shared, run, start, start + length).await?;
     let mut at = 0;
     while wanted < run.end && at < length as usize {
         let Some((header, payload)) = split_any_record(&bytes, at) else {
@@ -173,6 +174,26 @@ async fn read_part(
     Ok(!budget.is_spent())
 }
 
+/// Reads the records of a run from `start` to `end`.
+async fn read_records(
+    shared: &Shared,
+    run: &Run,
+    start: u32,
+    end: u32,
+) -> Result<Bytes, ReadError> {
+    let unknown = |error: crate::runtime::DiskError| ReadError::Unknown(error.to_string());
+    let file = shared.logs.open(run.log).await.map_err(unknown)?;
+    let offset = run.offset_of(start);
+    let read = file.read_at(offset, (run.offset_of(end) - offset) as usize).await;
+    // A journal file is reused only after its release, so this must be checked after the read.
+    if run.is_in_journal() && !shared.kept.lock().holds(run.log) {
+        reached!("bookie: journal file released during a read");
+        shared.logs.close(run.log);
+        return Err(ReadError::Unknown("the entries have moved".to_owned()));
+    }
+    Ok(run.without_gaps(start, end, read.map_err(unknown)?))
+}
+
 /// Reports a damaged copy. If valid entries precede it, they are returned first and the reader's
 /// next request finds the damage again.
 fn corrupt(
@@ -190,7 +211,7 @@ fn corrupt(
     shared.note_damaged(run.ledger);
     // A later check of the ledger must read from the disk.
     shared.read_cache.forget_ledger(run.ledger);
-    let place = format!("log {:016x}, stretch at {}", run.log, run.offset);
+    let place = format!("{}, stretch at {}", shared.logs.path(run.log).display(), run.offset);
     Err(ReadError::Corrupt(format!("entry {}:{entry} in {place}: {damage}", run.ledger)))
 }
 

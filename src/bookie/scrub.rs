@@ -1,4 +1,4 @@
-//! The scrubber: slowly reads all used parts of the entry logs to find damaged copies.
+//! The scrubber: slowly reads all stored entries to find damaged copies.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -107,11 +107,15 @@ pub struct JournalStats {
     pub syncs: u64,
     /// Bytes written, padding included.
     pub bytes: u64,
+    /// The present size of the files that are kept for their entries.
+    pub kept_bytes: u64,
 }
 
 impl JournalStats {
-    fn of(journal: &JournalQueue) -> Self {
+    fn of(shared: &Shared, number: usize) -> Self {
+        let journal = &shared.journals[number];
         Self {
+            kept_bytes: shared.kept.lock().bytes(number),
             syncs: journal.syncs.load(Ordering::Relaxed),
             bytes: journal.bytes_written.load(Ordering::Relaxed),
         }
@@ -235,7 +239,9 @@ impl Bookie {
         BookieStats {
             entries_added: counters.entries_added.load(Ordering::Relaxed),
             bytes_added: counters.bytes_added.load(Ordering::Relaxed),
-            journals: self.shared.journals.iter().map(JournalStats::of).collect(),
+            journals: (0..self.shared.journals.len())
+                .map(|number| JournalStats::of(&self.shared, number))
+                .collect(),
             entry_log_bytes: counters.entry_log_bytes.load(Ordering::Relaxed),
             free_bytes: self.shared.spaces.free_bytes(),
             read_only: self.shared.spaces.bookie() != Space::Enough,
@@ -271,7 +277,7 @@ impl Bookie {
         self.shared.poison.wait().await
     }
 
-    /// Flushes everything added so far to the entry log and moves the journals' marks.
+    /// Flushes the write cache and moves the journals' marks.
     pub async fn checkpoint(&self) -> Result<(), String> {
         let (done, completed) = oneshot::channel();
         if self.checkpointer.send(CheckpointerCommand::Checkpoint(done)).await.is_err() {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use super::journal::JournalQueue;
+use super::kept_files::KeptFiles;
 use super::ledger_state::{LedgerInfo, LedgerState, LedgerTable};
 use super::read_cache::ReadCache;
 use super::space::Spaces;
@@ -89,6 +90,8 @@ pub(super) struct Parts {
     /// One queue per journal directory; at least one.
     pub journals: Vec<JournalQueue>,
     pub logs: Arc<EntryLogs>,
+    /// Changed by the checkpointer only.
+    pub kept: Mutex<KeptFiles>,
     pub index: LocationIndex,
     pub counters: Counters,
     /// Held until the stop, so that no second process uses the directories.

@@ -10,8 +10,9 @@ use super::cookie::{
     Identified, Identity, adopt, begin_stamping, finish_stamping, folders, identify, raise,
 };
 use super::journal::{
-    JournalFiles, JournalPositions, JournalQueue, JournalWriter, ReplayError, replay,
+    JournalFileId, JournalFiles, JournalPositions, JournalQueue, JournalWriter, ReplayError, replay,
 };
+use super::kept_files::KeptFiles;
 use super::ledger_state::LedgerTable;
 use super::read_back::ReadBack;
 use super::shared::{Counters, Parts, Shared};
@@ -116,8 +117,14 @@ pub(super) async fn start(
     let mut ledger_log =
         LedgerLogWriter::new(&disk, &config.ledger_directory, last.ledger_log).await?;
     let counters = Counters::default();
-    let logs = Arc::new(EntryLogs::new(disk.clone(), config.ledger_directories()));
-    let highest_log = cut_back(&disk, &logs, &last).await?;
+    let logs =
+        EntryLogs::new(disk.clone(), config.ledger_directories(), config.journal_directories());
+    let logs = Arc::new(logs);
+    let mut extents = last.extents.clone();
+    let kept = extents.split_off(&JournalFileId::FIRST_LOG);
+    check_kept_files(&journals, &kept).await?;
+    let kept = Mutex::new(KeptFiles::new(&config, kept, runtime.clock.now()));
+    let highest_log = cut_back(&disk, &logs, &extents).await?;
     let index =
         open_index(&runtime, &config, &logs, &mut last, &mut ledger_log, &ledgers, &counters)
             .await?;
@@ -125,7 +132,7 @@ pub(super) async fn start(
         Arc::clone(&logs),
         config.entry_log_bytes,
         last.next_log.max(highest_log + 1),
-        last.extents.clone(),
+        extents,
         Arc::clone(&counters.entry_log_bytes),
         config.formats.writes,
     );
@@ -148,9 +155,10 @@ pub(super) async fn start(
     }
     let ReadBack { ledgers, index, writer, half, .. } = target;
     let mut begun = Vec::new();
-    for ((files, mark), replayed) in journals.iter().zip(last.marks.iter()).zip(replayed) {
+    for ((journal, files), replayed) in journals.iter().enumerate().zip(replayed) {
         files.take_stock().await?;
-        files.retire(mark.file).await?;
+        // Removing spare files takes time and is left to the checkpointer.
+        files.retire(|file| last.needs(journal, file), config.journal_keep_bytes).await?;
         begun.push(files.resume(replayed, config.formats.writes).await?);
     }
     let positions = begun.iter().map(|(_, position)| *position).collect();
@@ -170,6 +178,7 @@ pub(super) async fn start(
         cache,
         journals: queues,
         logs,
+        kept,
         index,
         counters,
         locks: Mutex::new(locks),
@@ -268,15 +277,39 @@ async fn begin_added_journals(
     Ok(last.write(disk, &config.ledger_directory).await?)
 }
 
+/// Fails if a kept journal file is missing or too short.
+async fn check_kept_files(
+    journals: &[JournalFiles],
+    kept: &BTreeMap<u64, u64>,
+) -> Result<(), BookieStartError> {
+    let mut lengths = BTreeMap::new();
+    for (journal, files) in journals.iter().enumerate() {
+        for (file, length) in files.list().await? {
+            lengths.insert((journal, file), length);
+        }
+    }
+    for (log, extent) in kept {
+        let Some(JournalFileId { journal, file }) = JournalFileId::of_log(*log) else { continue };
+        let length = lengths.get(&(journal, file)).copied().unwrap_or(0);
+        if length < *extent {
+            return Err(BookieStartError::Corrupt(format!(
+                "file {file:016x} of journal {} has {length} bytes, {extent} were synced",
+                journal + 1
+            )));
+        }
+    }
+    Ok(())
+}
+
 /// Truncates entry logs to the length recorded in the checkpoint file. Data beyond it belongs to an
 /// incomplete checkpoint and is still in the journal. Returns the highest log id found.
 async fn cut_back(
     disk: &Disk,
     logs: &EntryLogs,
-    last: &CheckpointFile,
+    extents: &BTreeMap<u64, u64>,
 ) -> Result<u64, BookieStartError> {
     let listed = logs.list().await?;
-    for (log, extent) in &last.extents {
+    for (log, extent) in extents {
         let length = listed.get(log).copied().unwrap_or(0);
         if length < *extent {
             return Err(BookieStartError::Corrupt(format!(
@@ -290,7 +323,7 @@ async fn cut_back(
             file.sync().await?;
         }
     }
-    for log in listed.keys().filter(|log| !last.extents.contains_key(log)) {
+    for log in listed.keys().filter(|log| !extents.contains_key(log)) {
         reached!("bookie: entry log of an unfinished checkpoint removed");
         logs.remove(*log).await?;
     }

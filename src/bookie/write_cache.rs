@@ -1,29 +1,76 @@
-//! The write cache: entries that are in the journal and not yet in the entry log. One half receives
+//! The write cache: entries that are in the journal and not yet in the index. One half receives
 //! new entries while the other half is flushed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use tokio::sync::Notify;
 
 use super::journal::{JournalPosition, JournalPositions};
-use crate::domain::{Entry, EntryId, LedgerId};
+use super::record::RecordHeader;
+use super::storage::{Run, RunBuilder};
+use crate::domain::{AddBatch, Entry, EntryId, FormatLevel, LedgerId};
 use crate::runtime::{Mutex, MutexGuard};
 use crate::{invariant, reached};
 
 /// The memory of an entry in addition to its payload.
 const ENTRY_OVERHEAD_BYTES: usize = 96;
 
+/// The place of a batch in a journal file.
+struct BatchPlace {
+    ledger: LedgerId,
+    entries: usize,
+    log: u64,
+    offset: u64,
+}
+
 /// Entries by ledger, each ledger's in id order.
 #[derive(Default)]
 pub(super) struct Half {
     pub ledgers: BTreeMap<LedgerId, Vec<Entry>>,
+    /// In the order of insertion.
+    places: Vec<BatchPlace>,
+    /// The ledgers whose entries do not match `places` one by one.
+    unplaced: BTreeSet<LedgerId>,
     bytes: usize,
 }
 
 impl Half {
-    /// Adds entries. The usual case, ascending ids, is a plain append.
+    /// Adds entries that must be written to the entry log.
     pub fn insert(&mut self, ledger: LedgerId, entries: &[Entry]) {
+        self.unplaced.insert(ledger);
+        self.merge(ledger, entries);
+    }
+
+    /// Returns the runs in journal files of the busy ledgers: those whose runs have at least
+    /// `bytes_min` bytes on average. `level` is that of the journal's records.
+    pub fn journal_runs(&self, bytes_min: u64, level: FormatLevel) -> Vec<Vec<Run>> {
+        let mut busy = BTreeMap::new();
+        for (ledger, entries) in &self.ledgers {
+            if memory_of(entries) as u64 >= bytes_min && !self.unplaced.contains(ledger) {
+                busy.insert(*ledger, (entries.iter(), RunBuilder::default()));
+            }
+        }
+        for place in &self.places {
+            let Some((entries, runs)) = busy.get_mut(&place.ledger) else { continue };
+            let mut offset = place.offset;
+            for entry in entries.take(place.entries) {
+                let length = RecordHeader::of_entry(entry, level).total_length() as u32;
+                runs.record(place.ledger, entry.entry, place.log, offset, length);
+                offset += u64::from(length);
+            }
+        }
+        let found = busy.into_iter().filter_map(|(ledger, (left, mut runs))| {
+            invariant!(left.len() == 0, "entries of ledger {ledger} have no place in the journal");
+            let runs = runs.finish();
+            let bytes: u64 = runs.iter().map(|run| u64::from(run.length)).sum();
+            (bytes >= bytes_min * runs.len() as u64).then_some(runs)
+        });
+        found.collect()
+    }
+
+    /// Adds entries. The usual case, ascending ids, is a plain append.
+    fn merge(&mut self, ledger: LedgerId, entries: &[Entry]) {
         let kept = self.ledgers.entry(ledger).or_default();
         for entry in entries {
             self.bytes += entry.payload.len() + ENTRY_OVERHEAD_BYTES;
@@ -31,6 +78,7 @@ impl Half {
                 kept.push(entry.clone());
                 continue;
             }
+            self.unplaced.insert(ledger);
             match kept.binary_search_by_key(&entry.entry, |kept| kept.entry) {
                 Ok(at) => {
                     // All copies of an entry are equal by protocol, except for the last add
@@ -51,8 +99,8 @@ impl Half {
     /// Removes a deleted ledger.
     pub fn forget(&mut self, ledger: LedgerId) {
         if let Some(entries) = self.ledgers.remove(&ledger) {
-            let payloads: usize = entries.iter().map(|entry| entry.payload.len()).sum();
-            let bytes = payloads + entries.len() * ENTRY_OVERHEAD_BYTES;
+            self.unplaced.insert(ledger);
+            let bytes = memory_of(&entries);
             invariant!(bytes <= self.bytes, "a half of the write cache counts too few bytes");
             self.bytes -= bytes;
         }
@@ -94,6 +142,11 @@ impl Half {
             wanted = wanted.next();
         }
     }
+}
+
+/// Returns the bytes that entries take of a half.
+pub(super) fn memory_of(entries: &[Entry]) -> usize {
+    entries.iter().map(|entry| entry.payload.len() + ENTRY_OVERHEAD_BYTES).sum()
 }
 
 /// The remaining limits of a read. The first entry is always returned.
@@ -143,9 +196,15 @@ pub(super) struct Halves {
 }
 
 impl Halves {
-    /// Adds synced entries to the active half.
-    pub fn insert(&mut self, ledger: LedgerId, entries: &[Entry]) {
-        self.active.insert(ledger, entries);
+    /// Adds a batch that is synced at `offset` of a journal file to the active half.
+    pub fn insert(&mut self, batch: &AddBatch, log: u64, offset: u64) {
+        let AddBatch { ledger, ref entries, .. } = *batch;
+        if batch.recovery {
+            // It may replace a damaged copy, and a rebuilt index prefers entry logs.
+            return self.active.insert(ledger, entries);
+        }
+        self.active.merge(ledger, entries);
+        self.active.places.push(BatchPlace { ledger, entries: entries.len(), log, offset });
     }
 
     /// Moves the synced position of a journal. All entries before `position` must have been
@@ -287,7 +346,7 @@ impl WriteCache {
         frozen
     }
 
-    /// Drops the frozen half once its entries are in the entry log and the index.
+    /// Drops the frozen half once its entries are in the index.
     pub fn flushed(&self) {
         let frozen = self.lock().frozen.take();
         invariant!(frozen.is_some(), "a flush ended that never started");

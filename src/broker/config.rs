@@ -33,6 +33,13 @@ settings! {
         /// Age after which a topic continues in a new ledger, if the current one is not empty.
         #[allowed(SECOND..=TEN_YEARS)]
         pub ledger_age_max: Duration = 4 * HOUR,
+        /// Age after which a topic continues in a new ledger if it has no retention and its
+        /// subscriptions keep up. Ledgers deleted within `bookie.journal_keep_time` are written once.
+        #[allowed(SECOND..=TEN_YEARS)]
+        pub consumed_ledger_age_max: Duration = 300 * SECOND,
+        /// A smaller ledger is not worth ending early.
+        #[internal]
+        pub consumed_ledger_bytes_min: u64 = 16 << 20,
         /// Memory for recent entries, for all topics together.
         pub tail_cache_bytes: usize = 256 << 20,
         /// Maximum number of pending publishes of a topic; more are refused.

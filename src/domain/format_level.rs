@@ -7,9 +7,11 @@
 //! | 2 | 2: varints, about 14 bytes | `SWJ2`: record headers of about 22 bytes | `SWE2`: the same | 2 |
 //! | 3 | 3: the same, then attributes | as level 2 | as level 2 | 3 |
 //! | 4 | 4: the same | as level 2 | as level 2 | 4 |
+//! | 5 | 5: the same | as level 2 | as level 2 | 5 |
 //!
 //! From level 4 on, brokers store the times of delayed messages, which older versions would take for a
-//! subscription.
+//! subscription. From level 5 on, bookies keep entries in journal files, which older versions would
+//! reuse.
 //!
 //! Every node reads all levels up to its newest, recognized by the magic numbers in the data, and
 //! writes the configured level. Formats not listed in the table are the same at all levels. A
@@ -28,6 +30,8 @@ pub enum FormatLevel {
     Three,
     /// Stored times of delayed messages.
     Four,
+    /// Entries kept in journal files.
+    Five,
 }
 
 /// The formats written at a level: one row of the table.
@@ -45,9 +49,9 @@ pub struct StoredFormats {
 
 impl FormatLevel {
     /// All levels in ascending order.
-    pub const ALL: [Self; 4] = [Self::One, Self::Two, Self::Three, Self::Four];
+    pub const ALL: [Self; 5] = [Self::One, Self::Two, Self::Three, Self::Four, Self::Five];
     /// The default level.
-    pub const NEWEST: Self = Self::Four;
+    pub const NEWEST: Self = Self::Five;
 
     /// Returns the number used in the configuration.
     pub const fn number(self) -> u32 {
@@ -56,6 +60,7 @@ impl FormatLevel {
             Self::Two => 2,
             Self::Three => 3,
             Self::Four => 4,
+            Self::Five => 5,
         }
     }
 
@@ -80,6 +85,7 @@ impl FormatLevel {
             },
             Self::Three => StoredFormats { entry_header: 3, cookie: 3, ..Self::Two.stored() },
             Self::Four => StoredFormats { entry_header: 4, cookie: 4, ..Self::Two.stored() },
+            Self::Five => StoredFormats { entry_header: 5, cookie: 5, ..Self::Two.stored() },
         }
     }
 
@@ -87,7 +93,7 @@ impl FormatLevel {
     pub const fn of_records(self) -> Self {
         match self {
             Self::One => Self::One,
-            Self::Two | Self::Three | Self::Four => Self::Two,
+            Self::Two | Self::Three | Self::Four | Self::Five => Self::Two,
         }
     }
 
@@ -159,7 +165,7 @@ mod tests {
         assert_eq!(FormatLevel::ALL.last(), Some(&FormatLevel::NEWEST));
         assert_eq!(FormatLevel::of_number(1), Some(FormatLevel::One));
         assert_eq!(FormatLevel::of_number(0), None);
-        assert_eq!(FormatLevel::of_number(5), None);
+        assert_eq!(FormatLevel::of_number(6), None);
     }
 
     #[test]

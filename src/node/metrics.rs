@@ -32,6 +32,7 @@ impl MetricSource for BookieMetrics {
             for (metric, value) in [
                 (&metrics::BOOKIE_JOURNAL_SYNCS, journal.syncs as f64),
                 (&metrics::BOOKIE_JOURNAL_BYTES, journal.bytes as f64),
+                (&metrics::BOOKIE_JOURNAL_KEPT_BYTES, journal.kept_bytes as f64),
             ] {
                 // A single journal needs no label.
                 let labels = match stats.journals.len() {

@@ -65,6 +65,11 @@ pub trait FileDriver: Send + Sync {
     async fn length(&self) -> DiskResult<u64>;
     /// Truncates the file or extends it with zeros. Durable after the next sync.
     async fn set_length(&self, length: u64) -> DiskResult<()>;
+    /// Extends an empty file with zeros without writing them, and reserves their space if the file
+    /// system can. Durable after the next sync.
+    async fn allocate(&self, length: u64) -> DiskResult<()> {
+        self.set_length(length).await
+    }
 }
 
 /// A lock on a directory for one process. Released when dropped or when the process dies.

@@ -384,6 +384,9 @@ fn configure(host: &str, index: usize, roles: Roles, plan: &Plan) -> NodeConfig 
         bookie: BookieConfig {
             journal_file_bytes: plan.journal_file_bytes,
             journal_group_bytes: plan.journal_group_bytes,
+            journal_keep_bytes: plan.journal_keep_files * plan.journal_file_bytes,
+            journal_keep_time: plan.journal_keep_time,
+            journal_run_bytes_min: plan.journal_run_bytes_min,
             journal_queue_bytes: 4 * 1024 * 1024,
             write_cache_bytes: plan.write_cache_bytes,
             read_cache_bytes: plan.read_cache_bytes,
@@ -423,6 +426,8 @@ fn configure(host: &str, index: usize, roles: Roles, plan: &Plan) -> NodeConfig 
         ..RepairConfig::default()
     };
     config.broker.ledger_entries_max = plan.ledger_entries_max;
+    config.broker.consumed_ledger_age_max = plan.consumed_ledger_age_max;
+    config.broker.consumed_ledger_bytes_min = 1;
     config.broker.defaults.deduplication = plan.deduplication;
     config.broker.cursor_ledger_entries_max = plan.cursor_ledger_entries_max;
     config.broker.trim_interval = Duration::from_secs(3);

@@ -98,6 +98,8 @@ pub struct Plan {
     pub ack_window: u32,
     /// Entries after which a ledger is rolled over.
     pub ledger_entries_max: u64,
+    /// Age at which a topic without a backlog continues in a new ledger.
+    pub consumed_ledger_age_max: Duration,
     /// Topics have deduplication. Never drawn: the producers of workloads repeat nothing.
     pub deduplication: bool,
     /// Size of each half of a bookie's write cache; small values cause frequent checkpoints.
@@ -109,6 +111,11 @@ pub struct Plan {
     /// Size at which a group of journal records is closed; small values cause groups to be written
     /// ahead.
     pub journal_group_bytes: usize,
+    /// Journal files that a bookie may keep for their entries.
+    pub journal_keep_files: u64,
+    pub journal_keep_time: Duration,
+    /// Size from which runs are kept; above 1 some ledgers are copied while others are kept.
+    pub journal_run_bytes_min: u64,
     /// Length of an entry log; small values cause compaction and long lists of logs.
     pub entry_log_bytes: u64,
     /// Interval at which bookies look for deleted ledgers.
@@ -279,10 +286,16 @@ impl Plan {
             ack_window: draw.pick("ack window", &[2, 8, 32]),
             deduplication: false,
             ledger_entries_max: draw.pick("ledger entries", &[10, 50, 300, 100_000]),
+            consumed_ledger_age_max: Duration::from_secs(
+                draw.pick("consumed ledger", &[3, 3600, 3600]),
+            ),
             write_cache_bytes: draw.pick("write cache", &[16 * 1024, 128 * 1024, 4 * 1024 * 1024]),
             read_cache_bytes: draw.pick("read cache", &[0, 16 * 1024, 256 * 1024]),
             journal_file_bytes: draw.pick("journal file", &[128 * 1024, 1024 * 1024]),
             journal_group_bytes: draw.pick("journal group", &[8 * 1024, 64 * 1024]),
+            journal_keep_files: draw.pick("kept files", &[0, 3, 50]),
+            journal_keep_time: Duration::from_secs(draw.pick("keep time", &[1, 4, 15])),
+            journal_run_bytes_min: draw.pick("kept run", &[1, 1, 1024]),
             entry_log_bytes: draw.pick("entry log", &[32 * 1024, 256 * 1024, 2 * 1024 * 1024]),
             garbage_interval: Duration::from_secs(draw.pick("garbage", &[1, 5])),
             journal_directories: draw.pick("journal directories", &[1, 1, 2, 3]),

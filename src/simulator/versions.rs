@@ -15,11 +15,11 @@ use crate::runtime::sim::World;
 use crate::{invariant, reached};
 
 /// The version before the newest format level: reads and writes the previous level only.
-pub const FORMER: Formats = Formats::of_version_with(FormatLevel::Three);
+pub const FORMER: Formats = Formats::of_version_with(FormatLevel::Four);
 /// This version right after an upgrade: still writes the previous level.
-pub const UPGRADED: Formats = Formats::writing(FormatLevel::Three);
+pub const UPGRADED: Formats = Formats::writing(FormatLevel::Four);
 /// This version, writing the newest level.
-pub const RAISED: Formats = Formats::writing(FormatLevel::Four);
+pub const RAISED: Formats = Formats::writing(FormatLevel::Five);
 
 /// Maximum random draws per change; exceeds the number of nodes and any need.
 const CHANGE_DRAWS_MAX: u64 = 1 << 8;

@@ -152,6 +152,7 @@ table! {
     BOOKIE_BYTES = counter("seawall_bookie_bytes_added", "Payload bytes made durable since start.");
     BOOKIE_JOURNAL_SYNCS = counter("seawall_bookie_journal_syncs", "Syncs of each journal since start.");
     BOOKIE_JOURNAL_BYTES = counter("seawall_bookie_journal_bytes", "Bytes written to each journal since start, including padding.");
+    BOOKIE_JOURNAL_KEPT_BYTES = gauge("seawall_bookie_journal_kept_bytes", "Size of the journal files that are kept for their entries, bytes.");
     BOOKIE_ENTRY_LOG_BYTES = counter("seawall_bookie_entry_log_bytes", "Bytes written to entry logs since start.");
     BOOKIE_FREE_BYTES = gauge("seawall_bookie_free_bytes", "Free disk space of the ledger directory with the most, bytes.");
     BOOKIE_READ_ONLY = gauge("seawall_bookie_read_only", "1 when the bookie accepts no writes.");

@@ -22,7 +22,7 @@ use crate::runtime::{
 const CHUNK_BYTES: usize = 1024 * 1024;
 /// The content of pre-written files; a static needs neither space in the binary nor time to create.
 static ZEROS: [u8; CHUNK_BYTES] = [0; CHUNK_BYTES];
-/// The number of files kept for reuse, in addition to those in use.
+/// The number of files kept for reuse by an idle journal.
 const SPARES_MAX: usize = 8;
 const SPARE_NAME: &str = "next.spare";
 
@@ -39,10 +39,19 @@ pub(in crate::bookie) fn journal_file_id(name: &str) -> Option<u64> {
 /// All journal files. Each file is in one of the two lists, or is being renamed or removed.
 #[derive(Default)]
 struct Inventory {
-    /// Files that may hold groups not yet covered by a checkpoint, and their lengths.
+    /// Files that may hold groups not yet covered by a checkpoint or kept entries, and their lengths.
     used: BTreeMap<u64, u64>,
-    /// Files available for reuse; at most [`SPARES_MAX`].
+    /// Files available for reuse; bounded by [`JournalFiles::retire`].
     spares: Vec<u64>,
+}
+
+/// The way in which a new file gets its zeros.
+#[derive(Clone, Copy)]
+enum Content {
+    /// Overwriting written blocks spares the file system a commit of its own journal at every sync.
+    Written,
+    /// Makes syncs slower until the file is reused, but takes no bandwidth from a running journal.
+    Allocated,
 }
 
 /// A journal file open for writing. The operations of one handle run one after the other, so writes
@@ -166,7 +175,7 @@ impl JournalFiles {
         Ok((file, position))
     }
 
-    /// Prepares a file with this id: renames a retired file or an unused spare, or pre-writes a new
+    /// Prepares a file with this id: renames a retired file or an unused spare, or allocates a new
     /// file. The name is durable on return.
     pub async fn begin(&self, id: u64) -> DiskResult<OpenJournalFile> {
         let path = self.path(id);
@@ -180,7 +189,7 @@ impl JournalFiles {
             let _guard = self.prewriting.lock().await;
             let spare = self.directory.join(SPARE_NAME);
             if !self.disk.exists(&spare).await? {
-                self.prewrite().await?;
+                self.create_spare(Content::Allocated).await?;
             }
             self.disk.rename(&spare, &path).await?;
             self.add_used(id);
@@ -203,7 +212,7 @@ impl JournalFiles {
             let spare = self.directory.join(SPARE_NAME);
             let written = match self.disk.free_space(&self.directory).await? {
                 free if free / 4 < self.file_bytes * wanted => return Ok(id),
-                _ => self.prewrite().await,
+                _ => self.create_spare(Content::Written).await,
             };
             match written {
                 Err(error) if error.kind == DiskErrorKind::Full => return Ok(id),
@@ -215,11 +224,9 @@ impl JournalFiles {
         Ok(first + wanted)
     }
 
-    /// Writes a file of zeros. It must not be sparse: overwriting allocated blocks spares the file
-    /// system a commit of its own journal at every sync.
-    async fn prewrite(&self) -> DiskResult<()> {
+    async fn create_spare(&self, content: Content) -> DiskResult<()> {
         let unfinished = self.directory.join("next.unfinished");
-        let result = self.write_zeros(&unfinished).await;
+        let result = self.fill_spare(&unfinished, content).await;
         if result.is_err() {
             // Frees the space if the disk was full. The first error is more useful than an error
             // from this call.
@@ -228,10 +235,19 @@ impl JournalFiles {
         result
     }
 
-    async fn write_zeros(&self, unfinished: &Path) -> DiskResult<()> {
+    async fn fill_spare(&self, unfinished: &Path, content: Content) -> DiskResult<()> {
         let file =
             self.disk.open(unfinished, CreateMode::CreateIfMissing, OpenMode::Shared).await?;
         file.set_length(0).await?;
+        match content {
+            Content::Written => self.write_zeros(&file).await?,
+            Content::Allocated => file.allocate(self.file_bytes).await?,
+        }
+        file.sync().await?;
+        self.disk.rename(unfinished, &self.directory.join(SPARE_NAME)).await
+    }
+
+    async fn write_zeros(&self, file: &File) -> DiskResult<()> {
         let zeros = Bytes::from_static(&ZEROS);
         let mut offset = 0;
         while offset < self.file_bytes {
@@ -240,15 +256,19 @@ impl JournalFiles {
             file.write_at(offset, vec![part]).await?;
             offset += length;
         }
-        file.sync().await?;
-        self.disk.rename(unfinished, &self.directory.join(SPARE_NAME)).await
+        Ok(())
     }
 
-    /// Releases the files with ids below `behind`: keeps a few as spares and removes the others.
-    /// Must be called by one task only. Files that could not be removed are retried by the next
-    /// call.
-    pub async fn retire(&self, behind: u64) -> DiskResult<()> {
-        let mut unwanted = self.sort_out(behind);
+    /// Releases the files that are not needed. [`SPARES_MAX`] of them, and `spare_bytes` more, stay
+    /// for reuse; the others are removed. Must be called by one task only. Files that could not be
+    /// removed are retried by the next call.
+    pub async fn retire(
+        &self,
+        is_needed: impl Fn(u64) -> bool,
+        spare_bytes: u64,
+    ) -> DiskResult<()> {
+        let spares_max = SPARES_MAX + (spare_bytes / self.file_bytes) as usize;
+        let mut unwanted = self.sort_out(is_needed, spares_max);
         while let Some((id, _)) = unwanted.first_key_value() {
             match self.disk.remove(&self.path(*id)).await {
                 Err(error) if error.kind != DiskErrorKind::NotFound => {
@@ -261,19 +281,21 @@ impl JournalFiles {
         Ok(())
     }
 
-    /// Takes the files with ids below `behind` out of use. Returns the files not needed as spares.
-    fn sort_out(&self, behind: u64) -> BTreeMap<u64, u64> {
-        let mut inventory = self.inventory();
-        let kept = inventory.used.split_off(&behind);
-        let retired = std::mem::replace(&mut inventory.used, kept);
+    /// Takes the files that are not needed out of use. Returns those that must be removed.
+    fn sort_out(&self, is_needed: impl Fn(u64) -> bool, spares_max: usize) -> BTreeMap<u64, u64> {
+        let Inventory { used, spares } = &mut *self.inventory();
         let mut unwanted = BTreeMap::new();
-        for (id, length) in retired {
-            if length == self.file_bytes && inventory.spares.len() < SPARES_MAX {
-                inventory.spares.push(id);
+        for (id, length) in std::mem::take(used) {
+            if is_needed(id) {
+                used.insert(id, length);
+            } else if length == self.file_bytes {
+                spares.push(id);
             } else {
                 unwanted.insert(id, length);
             }
         }
+        let surplus = spares.drain(spares_max.min(spares.len())..);
+        unwanted.extend(surplus.map(|id| (id, self.file_bytes)));
         unwanted
     }
 }

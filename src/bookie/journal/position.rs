@@ -12,6 +12,31 @@ pub(in crate::bookie) struct JournalPosition {
     pub offset: u64,
 }
 
+/// A file of one of the journals. The index and the checkpoint file name it by a log id: the highest
+/// bit, the journal in the next seven bits, then the file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::bookie) struct JournalFileId {
+    pub journal: usize,
+    pub file: u64,
+}
+
+impl JournalFileId {
+    /// The lowest log id of a journal file. The ids of entry logs are below it.
+    pub const FIRST_LOG: u64 = 1 << 63;
+    const FILE_BITS: u32 = 56;
+
+    pub fn log(self) -> u64 {
+        invariant!(self.file >> Self::FILE_BITS == 0 && self.journal < 128, "{self:?} has no id");
+        Self::FIRST_LOG | (self.journal as u64) << Self::FILE_BITS | self.file
+    }
+
+    /// Returns `None` for the id of an entry log.
+    pub fn of_log(log: u64) -> Option<Self> {
+        let id = log.checked_sub(Self::FIRST_LOG)?;
+        Some(Self { journal: (id >> Self::FILE_BITS) as usize, file: id % (1 << Self::FILE_BITS) })
+    }
+}
+
 /// A position in each of a bookie's journals, in the order of the configuration. The type is
 /// deliberately not ordered: of two values, each can be ahead in a different journal, and every
 /// rule must hold for each journal separately.

@@ -23,6 +23,8 @@ pub(in crate::bookie) struct AddItem {
     pub batch: AddBatch,
     /// Payload and header bytes, as counted against the queue's bound.
     pub bytes: usize,
+    /// The offset of the first entry in its group, once it is encoded.
+    pub offset: usize,
     /// The receiver of the answer.
     pub sink: Arc<dyn AddSink>,
 }

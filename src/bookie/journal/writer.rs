@@ -20,7 +20,9 @@ use tokio::sync::oneshot;
 
 use super::files::OpenJournalFile;
 use super::group::GroupBuilder;
-use super::{GROUP_ALIGNMENT, JournalFiles, JournalItem, JournalPosition, JournalQueue};
+use super::{
+    GROUP_ALIGNMENT, JournalFileId, JournalFiles, JournalItem, JournalPosition, JournalQueue,
+};
 use crate::bookie::BookieStep;
 use crate::bookie::ledger_state::FenceState;
 use crate::bookie::record::RecordKind;
@@ -365,8 +367,8 @@ impl JournalWriter {
                     self.queue().left(item.bytes);
                     item.answer(self.shared.id, Err(AddError::Overloaded));
                 }
-                item => {
-                    self.encode(&item);
+                mut item => {
+                    self.encode(&mut item);
                     group.push(item);
                 }
             }
@@ -374,7 +376,7 @@ impl JournalWriter {
         group
     }
 
-    fn encode(&mut self, item: &JournalItem) {
+    fn encode(&mut self, item: &mut JournalItem) {
         match item {
             JournalItem::Add(item) => {
                 let mut info = item.ledger.info();
@@ -384,6 +386,7 @@ impl JournalWriter {
                     self.builder.push_ledger(RecordKind::Bind, ledger, info.creator);
                 }
                 drop(info);
+                item.offset = self.builder.length();
                 for entry in &item.batch.entries {
                     self.builder.push_entry(entry);
                 }
@@ -459,7 +462,7 @@ impl JournalWriter {
     /// answers. The order matters: a task that reads the synced position must find everything
     /// before it in the cache.
     fn complete(&mut self, group: Option<Group>) {
-        let Some(Group { items: mut group, end, .. }) = group else { return };
+        let Some(Group { items: mut group, start, end, .. }) = group else { return };
         if let Some(reason) = self.shared.poison.reason() {
             reached!("bookie: a group synced while another journal failed");
             return self.refuse_all(&reason, &mut group);
@@ -467,6 +470,7 @@ impl JournalWriter {
         self.needs_marker = true;
         let shared = &self.shared;
         let (mut entries_added, mut bytes_added) = (0, 0);
+        let log = JournalFileId { journal: self.number, file: start.file }.log();
         let mut cache = shared.cache.lock();
         for item in &group {
             match item {
@@ -479,7 +483,7 @@ impl JournalWriter {
                         bytes_added += entry.payload.len() as u64;
                     }
                     entries_added += item.batch.entries.len() as u64;
-                    cache.insert(item.batch.ledger, &item.batch.entries);
+                    cache.insert(&item.batch, log, start.offset + item.offset as u64);
                     let mut info = item.ledger.info();
                     invariant!(
                         item.batch.recovery || info.fence != FenceState::Durable,

@@ -12,7 +12,7 @@
 //! ```
 //! With several journals the magic is "SWC3". The mark at 24 belongs to the first journal. At 72,
 //! before the entry logs, are a u64 with the number of the other journals and their marks, 24 bytes
-//! each.
+//! each. From format level 5 on, kept journal files follow the entry logs in their list.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 use bytes::{BufMut, BytesMut};
 
 use super::LedgerLogPlace;
-use crate::bookie::journal::{JournalPosition, JournalPositions};
+use crate::bookie::journal::{JournalFileId, JournalPosition, JournalPositions};
 use crate::bookie::record::{u32_at, u64_at};
 use crate::invariant;
 use crate::runtime::{Disk, DiskResult};
@@ -41,7 +41,7 @@ pub(in crate::bookie) struct CheckpointFile {
     pub marks: JournalPositions,
     /// A lower bound for the id of the next entry log.
     pub next_log: u64,
-    /// The existing entry logs and the valid length of each.
+    /// The entry logs and kept journal files, and the valid length of each.
     pub extents: BTreeMap<u64, u64>,
     /// The location of the ledger log.
     pub ledger_log: LedgerLogPlace,
@@ -50,6 +50,12 @@ pub(in crate::bookie) struct CheckpointFile {
 impl CheckpointFile {
     pub fn path(ledger_directory: &Path) -> PathBuf {
         ledger_directory.join("checkpoint")
+    }
+
+    /// Returns whether a start from this checkpoint needs a file of a journal.
+    pub fn needs(&self, journal: usize, file: u64) -> bool {
+        self.marks.iter().nth(journal).is_none_or(|mark| file >= mark.file)
+            || self.extents.contains_key(&JournalFileId { journal, file }.log())
     }
 
     /// Replaces the file atomically.

@@ -16,8 +16,9 @@ use std::time::Duration;
 use bytes::{BufMut, BytesMut};
 
 use super::{Run, RunBuilder};
+use crate::bookie::journal::{JournalFileId, journal_file_name};
 use crate::bookie::record::{RecordHeader, u32_at, u64_at};
-use crate::bookie::write_cache::Half;
+use crate::bookie::write_cache::{Half, memory_of};
 use crate::domain::{Entry, FormatLevel, LedgerId};
 use crate::invariant;
 use crate::runtime::{Clock, CreateMode, Disk, DiskResult, File, Mutex, MutexGuard, OpenMode};
@@ -76,10 +77,12 @@ pub(in crate::bookie) struct Placement {
     pub moved: bool,
 }
 
-/// The directories of entry logs, with open files. Ids are unique across all directories.
+/// The files that the index refers to: entry logs and kept journal files. Ids are unique across all
+/// directories.
 pub(in crate::bookie) struct EntryLogs {
     disk: Disk,
     directories: Vec<PathBuf>,
+    journals: Vec<PathBuf>,
     /// The directory of each log.
     places: Mutex<BTreeMap<u64, usize>>,
     handles: Mutex<BTreeMap<u64, File>>,
@@ -87,12 +90,17 @@ pub(in crate::bookie) struct EntryLogs {
 
 impl EntryLogs {
     /// Creates an empty list; [`Self::list`] finds the logs.
-    pub fn new(disk: Disk, directories: Vec<PathBuf>) -> Self {
-        Self { disk, directories, places: Mutex::default(), handles: Mutex::default() }
+    pub fn new(disk: Disk, directories: Vec<PathBuf>, journals: Vec<PathBuf>) -> Self {
+        Self { disk, directories, journals, places: Mutex::default(), handles: Mutex::default() }
     }
 
     /// Returns the path of a log; an unknown log is assumed in the first directory.
     pub fn path(&self, id: u64) -> PathBuf {
+        if let Some(JournalFileId { journal, file }) = JournalFileId::of_log(id) {
+            // Only a damaged index names a journal that does not exist.
+            let directory = self.journals.get(journal).unwrap_or(&self.directories[0]);
+            return directory.join(journal_file_name(file));
+        }
         let place = self.places().get(&id).copied().unwrap_or(0);
         self.directories[place].join(entry_log_name(id))
     }
@@ -105,7 +113,7 @@ impl EntryLogs {
         self.handles.lock()
     }
 
-    /// Finds all logs. Returns their ids and lengths in id order.
+    /// Finds all entry logs. Returns their ids and lengths in id order.
     pub async fn list(&self) -> DiskResult<BTreeMap<u64, u64>> {
         let mut logs = BTreeMap::new();
         for (place, directory) in self.directories.iter().enumerate() {
@@ -142,10 +150,16 @@ impl EntryLogs {
         Ok(file)
     }
 
-    /// Removes a log without references.
-    pub async fn remove(&self, id: u64) -> DiskResult<()> {
+    /// Drops the cached handle of a log.
+    pub fn close(&self, id: u64) {
         let closed = self.handles().remove(&id);
         drop(closed);
+    }
+
+    /// Removes an entry log without references.
+    pub async fn remove(&self, id: u64) -> DiskResult<()> {
+        invariant!(id < JournalFileId::FIRST_LOG, "a journal file is removed like an entry log");
+        self.close(id);
         self.disk.remove(&self.path(id)).await?;
         self.places().remove(&id);
         Ok(())
@@ -251,7 +265,7 @@ impl EntryLogWriter {
             }
             directories[directory].push((*ledger, entries));
         }
-        let result = self.write_entries(half, &directories, pace).await;
+        let result = self.write_entries(&directories, pace).await;
         if result.is_err() {
             self.open.fill_with(|| None);
         }
@@ -260,16 +274,16 @@ impl EntryLogWriter {
 
     async fn write_entries(
         &mut self,
-        half: &Half,
         directories: &[Vec<(LedgerId, &Vec<Entry>)>],
         pace: Option<&Pace<'_>>,
     ) -> DiskResult<Vec<Run>> {
-        let whole = half.bytes().max(1) as f64;
+        let written = directories.iter().flatten().map(|(_, entries)| memory_of(entries));
+        let whole = written.sum::<usize>().max(1);
         let mut handled = 0;
         let mut began = pace.map(|pace| pace.clock.now());
         let mut runs = RunBuilder::default();
         // Small, frequent flushes do not need a buffer of `WRITE_BYTES`.
-        let mut buffer = BytesMut::with_capacity(half.bytes().min(WRITE_BYTES) + BUFFER_SLACK);
+        let mut buffer = BytesMut::with_capacity(whole.min(WRITE_BYTES) + BUFFER_SLACK);
         for (directory, ledgers) in directories.iter().enumerate() {
             for (ledger, entries) in ledgers {
                 for entry in *entries {
@@ -286,7 +300,7 @@ impl EntryLogWriter {
                         if let (Some(pace), Some(since)) = (pace, began) {
                             self.sync_beyond(directory, PACED_SYNC_BYTES).await?;
                             let worked = pace.clock.now().since(since);
-                            pace.rest(worked, handled as f64 / whole).await;
+                            pace.rest(worked, handled as f64 / whole as f64).await;
                             began = Some(pace.clock.now());
                         }
                     }

@@ -1,12 +1,13 @@
-//! The index from entries to runs. It is derived data: entry logs and checkpoint file are enough to
-//! rebuild it.
+//! The index from entries to runs. It is derived data: the checkpoint file and the files that it
+//! lists are enough to rebuild it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
 use super::Run;
 use super::run::{RUN_KEY, run_key};
+use crate::bookie::journal::JournalFileId;
 use crate::bookie::record::u64_at;
 use crate::domain::{EntryId, LedgerId};
 use crate::runtime::{IndexChange, IndexError, Mutex, MutexGuard, OrderedIndex};
@@ -28,7 +29,7 @@ fn decode_all(pairs: &[(Bytes, Bytes)]) -> Result<Vec<Run>, IndexError> {
     pairs.iter().map(|(key, value)| decode(key, value)).collect()
 }
 
-/// The references to one entry log.
+/// The references to one entry log or journal file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::bookie) struct LogUse {
     pub runs: u64,
@@ -65,6 +66,9 @@ impl Tally {
 #[derive(Default)]
 struct Known {
     uses: BTreeMap<u64, LogUse>,
+    /// Log and key of each run in a journal file, so that settling need not search the whole index.
+    /// Bounded by `journal_keep_bytes`.
+    in_journals: BTreeSet<(u64, LedgerId, EntryId)>,
     tally: Tally,
 }
 
@@ -87,6 +91,24 @@ impl LocationIndex {
     /// Returns the references to a log.
     pub fn log_use(&self, log: u64) -> LogUse {
         self.lock_known().uses.get(&log).copied().unwrap_or_default()
+    }
+
+    /// Returns the runs in a log, in the order of their keys.
+    pub fn runs_in(&self, log: u64) -> Result<Vec<Run>, IndexError> {
+        if log >= JournalFileId::FIRST_LOG {
+            let all = (log, LedgerId(0), EntryId::FIRST)..(log + 1, LedgerId(0), EntryId::FIRST);
+            let keys: Vec<_> = self.lock_known().in_journals.range(all).copied().collect();
+            let find = |(_, ledger, first)| self.find(ledger, first).transpose();
+            return keys.into_iter().filter_map(find).collect();
+        }
+        let mut runs = Vec::new();
+        let mut from = (LedgerId(0), EntryId::FIRST);
+        loop {
+            let page = self.page(from.0, from.1)?;
+            let Some(last) = page.last() else { return Ok(runs) };
+            from = (last.ledger, last.first.next());
+            runs.extend(page.into_iter().filter(|run| run.log == log));
+        }
     }
 
     /// Returns the stored checkpoint number and tally. Indexes written by older versions have no
@@ -163,7 +185,7 @@ impl LocationIndex {
             let mut changes = Vec::new();
             for run in &page {
                 found.add(run);
-                let end = run.offset + u64::from(run.length);
+                let end = run.end_offset();
                 if extents.get(&run.log).is_some_and(|extent| end <= *extent) {
                     self.count(run, true);
                 } else {
@@ -196,7 +218,6 @@ impl LocationIndex {
             let overlapping = self.overlapping(run)?;
             let (key, value) = run.encode();
             let put = IndexChange::Put { key, value };
-            self.count(run, true);
             if overlapping.is_empty() {
                 pending.push(put);
             } else {
@@ -205,6 +226,8 @@ impl LocationIndex {
                 pending.extend(self.trim(overlapping, run, put));
                 self.index.apply(std::mem::take(&mut pending))?;
             }
+            // Counted after the run that it replaces, which may have the same key.
+            self.count(run, true);
             if pending.len() >= PAGE {
                 self.index.apply(std::mem::take(&mut pending))?;
             }
@@ -281,10 +304,17 @@ impl LocationIndex {
             used.runs += 1;
             used.bytes += bytes;
             known.tally.add(run);
+            if run.is_in_journal() {
+                known.in_journals.insert((run.log, run.ledger, run.first));
+            }
         } else {
             used.runs = used.runs.saturating_sub(1);
             used.bytes = used.bytes.saturating_sub(bytes);
+            if used.runs == 0 {
+                known.uses.remove(&run.log);
+            }
             known.tally.remove(run);
+            known.in_journals.remove(&(run.log, run.ledger, run.first));
         }
     }
 }

@@ -18,6 +18,8 @@ pub(super) struct Faults {
     pub(super) second_journal_sync: AtomicBool,
     /// While locked, groups for the directory `journal` wait.
     pub(super) first_journal: tokio::sync::Mutex<()>,
+    /// The next read waits until the sender is dropped.
+    pub(super) held_read: Mutex<Option<oneshot::Receiver<()>>>,
     log_sync: AtomicBool,
     checkpoint_file: AtomicBool,
     /// Names in the directory `ledgers` cannot be made durable.
@@ -56,14 +58,21 @@ struct FaultyFile(File, PathBuf, Arc<Faults>);
 #[async_trait]
 impl FileDriver for FaultyFile {
     async fn read_at(&self, offset: u64, length: usize) -> DiskResult<Bytes> {
+        let held = self.2.held_read.lock().take();
+        if let Some(held) = held {
+            let _ = held.await;
+        }
         self.0.read_at(offset, length).await
     }
     async fn write_at(&self, offset: u64, buffers: Vec<Bytes>) -> DiskResult<()> {
-        if self.1.ends_with("next.unfinished") && self.2.no_journal_room.load(Ordering::SeqCst) {
-            let (operation, kind) = (DiskOperation::Write, DiskErrorKind::Full);
+        self.0.write_at(offset, buffers).await
+    }
+    async fn allocate(&self, length: u64) -> DiskResult<()> {
+        if self.2.no_journal_room.load(Ordering::SeqCst) {
+            let (operation, kind) = (DiskOperation::SetLength, DiskErrorKind::Full);
             return Err(DiskError::new(operation, &self.1, kind, "told to"));
         }
-        self.0.write_at(offset, buffers).await
+        self.0.allocate(length).await
     }
     async fn sync(&self) -> DiskResult<()> {
         self.2.check(&self.1)?;
@@ -127,12 +136,16 @@ impl DiskDriver for FaultyDisk {
 }
 
 pub(super) async fn faulty() -> (Folder, Arc<Faults>) {
+    let (runtime, faults) = with_faults(runtime());
+    (Folder::new(&runtime).await, faults)
+}
+
+pub(super) fn with_faults(mut runtime: Runtime) -> (Runtime, Arc<Faults>) {
     let faults = Arc::new(Faults::default());
     faults.free_space.store(1 << 40, Ordering::SeqCst);
     faults.free_space_of_second.store(1 << 40, Ordering::SeqCst);
-    let mut runtime = runtime();
     runtime.disk = Disk::new(Arc::new(FaultyDisk(runtime.disk.clone(), Arc::clone(&faults))));
-    (Folder::new(&runtime).await, faults)
+    (runtime, faults)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -68,6 +68,7 @@ fn collect_for(power: Duration) -> bool {
             checkpoint_interval: Duration::from_secs(1000),
             garbage_interval: Duration::from_secs(1000),
             free_space_low_bytes: 0,
+            journal_keep_bytes: 0,
             ..BookieConfig::below(Path::new("/data"))
         };
         let directory = || Arc::new(Presences::default());

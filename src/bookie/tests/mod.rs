@@ -9,6 +9,7 @@ mod fence;
 mod garbage;
 mod index_runs;
 mod journals;
+mod kept_files;
 mod ledger_log;
 mod levels;
 mod promises;
@@ -73,6 +74,8 @@ impl Folder {
             journal_group_bytes: 32 * 1024,
             // Tests count groups, so no sync markers may be written.
             journal_marker_delay: Duration::from_secs(1000),
+            // `kept_files.rs` has the tests with entries that stay in the journal.
+            journal_keep_bytes: 0,
             write_cache_bytes: 256 * 1024,
             // Checkpoints happen only when a test requests one or when a half is full.
             checkpoint_interval: Duration::from_secs(1000),

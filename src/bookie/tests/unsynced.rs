@@ -127,13 +127,14 @@ fn a_file_is_never_handed_out_twice() {
             };
             let keeping = async {
                 while reached.load(Ordering::SeqCst) < 299 {
-                    files.retire(reached.load(Ordering::SeqCst)).await.unwrap();
+                    let mark = reached.load(Ordering::SeqCst);
+                    files.retire(|file| file >= mark, 0).await.unwrap();
                     tokio::task::yield_now().await;
                     runtime.clock.sleep(Duration::from_millis(1)).await;
                 }
             };
             futures_util::join!(writing, keeping);
-            files.retire(299).await.unwrap();
+            files.retire(|file| file >= 299, 0).await.unwrap();
             let left = files.list().await.unwrap();
             assert!(left.len() <= 5, "{left:?}");
             assert_eq!(left.last().unwrap().0, 299);

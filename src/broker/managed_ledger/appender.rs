@@ -71,6 +71,16 @@ impl Appender {
         self.machine.append(entries, wall);
     }
 
+    /// Rolls the current ledger early if all earlier ones are deleted: then this one will probably be
+    /// deleted as soon as it ends.
+    pub(in crate::broker) fn roll_early_if_consumed(&mut self) {
+        let config = &self.shared.context.config;
+        if self.shared.chain.lock().ledgers.len() == 1 {
+            self.machine
+                .limit_age(config.consumed_ledger_age_max, config.consumed_ledger_bytes_min);
+        }
+    }
+
     pub(in crate::broker) fn take(&mut self, event: LedgerEvent) {
         match event {
             LedgerEvent::Confirmed(ledger, up_to) => self.machine.confirmed(ledger, up_to),

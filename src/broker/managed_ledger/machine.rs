@@ -119,6 +119,7 @@ struct Current {
     entries: u64,
     bytes: u64,
     opened_at: Instant,
+    age_max: Duration,
 }
 
 /// Consecutive ledgers that failed without storing an entry.
@@ -361,6 +362,7 @@ impl Machine {
             entries: 0,
             bytes: 0,
             opened_at: now,
+            age_max: self.limits.age_max,
         });
     }
 
@@ -550,12 +552,19 @@ impl Machine {
         }
     }
 
+    /// Lowers the age at which the current ledger is rolled over, if it has `bytes_min` bytes.
+    pub fn limit_age(&mut self, age_max: Duration, bytes_min: u64) {
+        if let Some(current) = self.current.as_mut().filter(|current| current.bytes >= bytes_min) {
+            current.age_max = current.age_max.min(age_max);
+        }
+    }
+
     fn is_full(&self, now: Instant) -> bool {
         self.current.as_ref().is_some_and(|current| {
             current.entries > 0
                 && (current.entries >= self.limits.entries_max
                     || current.bytes >= self.limits.bytes_max
-                    || now.since(current.opened_at) >= self.limits.age_max)
+                    || now.since(current.opened_at) >= current.age_max)
         })
     }
 

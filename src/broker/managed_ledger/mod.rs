@@ -19,6 +19,7 @@ mod owned_record;
 mod pending;
 mod properties;
 mod read;
+mod read_ahead;
 mod record;
 mod result_writer;
 mod results;

@@ -79,7 +79,7 @@ pub(in crate::broker) async fn open(
             pending: AtomicU64::new(0),
             outage_retry_at: AtomicU64::new(0),
             readers: Mutex::new(VecDeque::new()),
-            read_ahead: Mutex::new(VecDeque::new()),
+            read_ahead: Mutex::default(),
             compaction: Mutex::default(),
             events,
         });

@@ -4,18 +4,21 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use tokio::sync::oneshot;
 
 use super::error::ManagedLedgerError;
+use super::read_ahead::Following;
 use super::shared::Shared;
 use crate::broker::entry_header::EntryHeader;
 use crate::domain::{EntryAttributes, EntryId, FormatLevel, LedgerId, Position, WallTime};
 use crate::ledger::LedgerReader;
+use crate::reached;
 
 /// Open ledger readers kept per topic.
 const READERS_MAX: usize = 8;
-/// Runs read ahead and kept per topic, and the size of one. A consumer that catches up pays one
-/// round trip per 2 MiB.
-const RUNS_MAX: usize = 4;
+/// A read of fewer entries, such as a redelivery, does not justify reading ahead.
+const AHEAD_ENTRIES_MIN: usize = 17;
+/// The size of a run that is read ahead.
 const RUN_BYTES: u32 = 2 * 1024 * 1024;
 const RUN_ENTRIES: u32 = 8 * 1024;
 /// Entries examined together by a search by time.
@@ -101,68 +104,63 @@ async fn payloads(
     if !out.is_empty() {
         return Ok(out);
     }
-    take_ahead(shared, first, count, bytes_max, &mut out);
+    let out = shared.read_ahead.lock().take(first, count, bytes_max);
     if !out.is_empty() {
         return Ok(out);
     }
-    // A short read, such as the redelivery of one message, does not justify reading ahead.
-    let ahead = if count > 16 { RUN_ENTRIES } else { count as u32 };
     let reader = reader(shared, first.ledger).await?;
-    let entries = u32::try_from(last.0 - first.entry.0 + 1).unwrap_or(u32::MAX).min(ahead);
-    let run = reader
-        .read(first.entry, entries, RUN_BYTES, last)
-        .await
-        .map_err(|error| ManagedLedgerError::Storage(error.to_string()))?;
-    let run: Vec<Bytes> = run.into_iter().map(|entry| entry.payload).collect();
+    let following = shared.read_ahead.lock().take_following(first);
+    let is_sequential = following.is_some();
+    let reads_ahead = is_sequential || count >= AHEAD_ENTRIES_MIN;
+    let run = if let Some(Following::Requested(run)) = following
+        && let Ok(run) = run.await
+    {
+        reached!("managed ledger: a run was read ahead by a task");
+        run
+    } else {
+        let entries = if reads_ahead { RUN_ENTRIES } else { count as u32 };
+        read_run(&reader, first, entries, last).await?
+    };
+    let next = Position::new(first.ledger, EntryId(first.entry.0 + run.len() as i64));
+    if reads_ahead && next.entry <= last && !shared.context.cache.holds(next) {
+        let following =
+            if is_sequential { request(shared, reader, next, last) } else { Following::Expected };
+        shared.read_ahead.lock().add_following(next, following);
+    }
+    Ok(shared.read_ahead.lock().take_new(first, run, count, bytes_max))
+}
+
+/// Starts a task that reads the run at `first`.
+fn request(
+    shared: &Shared,
+    reader: Arc<LedgerReader>,
+    first: Position,
+    last: EntryId,
+) -> Following {
+    let (done, run) = oneshot::channel();
+    shared.context.runtime.tasks.spawn("topic-read-ahead", async move {
+        // After a failure the consumer's own read tries again and reports it.
+        if let Ok(run) = read_run(&reader, first, RUN_ENTRIES, last).await {
+            let _ = done.send(run);
+        }
+    });
+    Following::Requested(run)
+}
+
+/// Reads at least one stored payload from bookies, starting at `first`, not past `last`.
+async fn read_run(
+    reader: &LedgerReader,
+    first: Position,
+    entries_max: u32,
+    last: EntryId,
+) -> Result<Vec<Bytes>, ManagedLedgerError> {
+    let entries = u32::try_from(last.0 - first.entry.0 + 1).unwrap_or(u32::MAX).min(entries_max);
+    let run = reader.read(first.entry, entries, RUN_BYTES, last).await;
+    let run = run.map_err(|error| ManagedLedgerError::Storage(error.to_string()))?;
     if run.is_empty() {
         return Err(ManagedLedgerError::Storage(format!("no entry at {first}")));
     }
-    let mut bytes = 0;
-    for payload in run.iter().take(count) {
-        out.push(payload.clone());
-        bytes += payload.len();
-        if bytes >= bytes_max {
-            break;
-        }
-    }
-    if out.len() < run.len() {
-        let mut runs = shared.read_ahead.lock();
-        runs.push_back((first.ledger, first.entry.0, run));
-        if runs.len() > RUNS_MAX {
-            runs.pop_front();
-        }
-    }
-    Ok(out)
-}
-
-fn take_ahead(
-    shared: &Shared,
-    first: Position,
-    count: usize,
-    bytes_max: usize,
-    out: &mut Vec<Bytes>,
-) {
-    let mut runs = shared.read_ahead.lock();
-    let holds = |run: &(LedgerId, i64, Vec<Bytes>)| {
-        run.0 == first.ledger && (run.1..run.1 + run.2.len() as i64).contains(&first.entry.0)
-    };
-    let Some(at) = runs.iter().position(holds) else { return };
-    let mut bytes = 0;
-    let mut used_up = false;
-    if let Some((_, start, run)) = runs.get(at) {
-        let skip = usize::try_from(first.entry.0 - start).unwrap_or(0);
-        for payload in run.iter().skip(skip).take(count) {
-            out.push(payload.clone());
-            bytes += payload.len();
-            if bytes >= bytes_max {
-                break;
-            }
-        }
-        used_up = skip + out.len() == run.len();
-    }
-    if used_up {
-        runs.remove(at);
-    }
+    Ok(run.into_iter().map(|entry| entry.payload).collect())
 }
 
 async fn reader(

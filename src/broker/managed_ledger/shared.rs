@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use bytes::Bytes;
 use tokio::sync::{OnceCell, Semaphore, oneshot};
 
 use super::chain::Chain;
 use super::compaction::Compaction;
 use super::owned_record::{OwnedRecord, RECORD_CHANGED};
+use super::read_ahead::ReadAhead;
 use super::tail_cache::TailCache;
 use crate::broker::config::BrokerConfig;
 use crate::broker::cursor::{Cursor, CursorContext};
@@ -59,9 +59,6 @@ pub(in crate::broker) enum LedgerEvent {
 /// Sends events to the topic's task. They are dropped once the topic has ended.
 pub(in crate::broker) type LedgerEvents = Arc<dyn Fn(LedgerEvent) + Send + Sync>;
 
-/// A run of entries read ahead: ledger, id of the first entry, stored payloads.
-pub(super) type ReadAheadRun = (LedgerId, i64, Vec<Bytes>);
-
 /// Lock order: cursors, chain, one cursor or compaction, the topic's state.
 pub(super) struct Shared {
     pub(super) context: BrokerContext,
@@ -76,7 +73,7 @@ pub(super) struct Shared {
     /// The next attempt to store entries during an outage, in nanoseconds; 0 if there is none.
     pub(super) outage_retry_at: AtomicU64,
     pub(super) readers: Mutex<VecDeque<(LedgerId, Arc<LedgerReader>)>>,
-    pub(super) read_ahead: Mutex<VecDeque<ReadAheadRun>>,
+    pub(super) read_ahead: Mutex<ReadAhead>,
     pub(super) compaction: Mutex<Compaction>,
     pub(super) events: LedgerEvents,
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 
-use crate::domain::{EntryId, LedgerId};
+use crate::domain::{EntryId, LedgerId, Position};
 use crate::runtime::Mutex;
 
 #[derive(Default)]
@@ -64,6 +64,12 @@ impl TailCache {
                 }
             }
         }
+    }
+
+    pub(super) fn holds(&self, position: Position) -> bool {
+        let mut found = Vec::new();
+        self.read(position.ledger, position.entry, 1, 1, &mut found);
+        !found.is_empty()
     }
 
     /// Appends up to `entries_max` payloads starting at `first` to `out` and stops after

@@ -110,7 +110,7 @@ pub(super) async fn trim(shared: &Shared, truncates: bool) -> Result<(), Managed
     }
     drop(held);
     shared.readers.lock().retain(|(id, _)| !dropped.contains(id));
-    shared.read_ahead.lock().retain(|(id, _, _)| !dropped.contains(id));
+    shared.read_ahead.lock().forget(&dropped);
     shared.delete_ledgers(&dropped).await;
     Ok(())
 }

@@ -75,6 +75,10 @@ impl TopicTask {
                 .collect(),
             idle: self.now.since(self.used_at),
         };
+        // Without subscriptions, readers expect to find the recent messages.
+        if !survey.subscriptions.is_empty() {
+            self.appender.roll_early_if_consumed();
+        }
         let (ledger, store) = (self.ledger.clone(), self.policies.store());
         self.release_results();
         let compacts_at = self.policies.compacts_at();

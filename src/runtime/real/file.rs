@@ -8,6 +8,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::{Buf, Bytes};
+use rustix::buffer::spare_capacity;
+use rustix::fs::{FallocateFlags, fallocate};
 
 use super::blocking::{DedicatedThread, run_blocking};
 use super::disk::disk_error;
@@ -60,17 +62,17 @@ impl Shared {
         // Limited to the file's length, so that a large `length` does not allocate a large buffer.
         let file_length = self.file.metadata().map_err(fail)?.len();
         let available = usize::try_from(file_length.saturating_sub(offset)).unwrap_or(usize::MAX);
-        let mut buffer = vec![0_u8; length.min(available)];
-        let mut filled = 0;
-        while filled < buffer.len() {
-            match self.file.read_at(&mut buffer[filled..], offset + filled as u64) {
+        let length = length.min(available);
+        let mut buffer = Vec::with_capacity(length);
+        while buffer.len() < length {
+            let at = offset + buffer.len() as u64;
+            match rustix::io::pread(&self.file, spare_capacity(&mut buffer), at) {
                 Ok(0) => break,
-                Ok(count) => filled += count,
-                Err(error) if error.kind() == std::io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(fail(error)),
+                Ok(_) | Err(rustix::io::Errno::INTR) => {}
+                Err(error) => return Err(fail(error.into())),
             }
         }
-        buffer.truncate(filled);
+        buffer.truncate(length);
         Ok(buffer.into())
     }
 
@@ -175,6 +177,17 @@ impl FileDriver for OpenFile {
             let metadata = metadata
                 .map_err(|error| disk_error(DiskOperation::Directory, &shared.path, error))?;
             Ok(metadata.len())
+        })
+        .await
+    }
+
+    async fn allocate(&self, length: u64) -> DiskResult<()> {
+        self.run(move |shared| {
+            let result = match fallocate(&shared.file, FallocateFlags::empty(), 0, length) {
+                Err(rustix::io::Errno::OPNOTSUPP) => shared.file.set_len(length),
+                result => result.map_err(Into::into),
+            };
+            result.map_err(|error| disk_error(DiskOperation::SetLength, &shared.path, error))
         })
         .await
     }

@@ -35,6 +35,8 @@ pub(super) enum Fact {
     Of(BookieFact),
 }
 
+const KEEP_TIME: Duration = Duration::from_secs(100);
+
 /// The directory that the operator adds.
 const MORE: &str = "/data/more";
 
@@ -55,6 +57,9 @@ fn config(subject: BookieSubject, is_grown: bool) -> BookieConfig {
         journal_file_bytes: 24 * 1024,
         journal_group_bytes: 8 * 1024,
         journal_marker_delay: Duration::from_millis(40),
+        // The larger batches stay in the journal, the others are copied.
+        journal_run_bytes_min: 4000,
+        journal_keep_time: KEEP_TIME,
         write_cache_bytes: 32 * 1024,
         read_cache_bytes: 0,
         checkpoint_interval: Duration::from_secs(1000),
@@ -237,7 +242,14 @@ async fn lives(subject: BookieSubject, node: SimNode, record: Record<Fact>) -> W
     for _ in 0..3 {
         life.add(&[(5, 5, 1300)]).await?;
     }
+    // The kept files are settled after the garbage collection, and then reused.
+    life.bookie.checkpoint().await?;
+    runtime.clock.sleep(KEEP_TIME).await;
     life.bury(3).await;
+    runtime.clock.sleep(Duration::from_secs(5)).await;
+    if life.bookie.stats().journals.iter().any(|journal| journal.kept_bytes > 0) {
+        return Err("journal files were not settled".to_owned());
+    }
     life.add(&[(6, 2, 300)]).await?;
     // The process is killed: unsynced bytes stay in the page cache for the next start.
     let next = life.next.clone();
