@@ -24,6 +24,8 @@ const CHUNK_BYTES: usize = 1024 * 1024;
 static ZEROS: [u8; CHUNK_BYTES] = [0; CHUNK_BYTES];
 /// The number of files kept for reuse by an idle journal.
 const SPARES_MAX: usize = 8;
+/// The mean size of groups from which kept files are written through the page cache.
+const CACHED_GROUP_BYTES_MIN: u64 = 64 * 1024;
 const SPARE_NAME: &str = "next.spare";
 
 pub(in crate::bookie) fn journal_file_name(id: u64) -> String {
@@ -149,7 +151,7 @@ impl JournalFiles {
     pub async fn create(&self, unflushed_bytes_max: u64) -> DiskResult<JournalPosition> {
         let first = self.list().await?.last().map_or(1, |(id, _)| id + 1);
         let first = self.stock(first, unflushed_bytes_max).await?;
-        self.begin(first).await?;
+        self.begin(first, OpenMode::Dedicated).await?;
         Ok(JournalPosition { sequence: 1, file: first, offset: 0 })
     }
 
@@ -163,7 +165,7 @@ impl JournalFiles {
         let id = replayed.last_file + 1;
         let sequence = replayed.next_sequence;
         let mut position = JournalPosition { sequence, file: id, offset: 0 };
-        let file = self.begin(id).await?;
+        let file = self.begin(id, OpenMode::Dedicated).await?;
         if let Some(records) = replayed.last_group {
             let bytes = group_again(&records, id, 0, sequence - 1, level);
             position.offset = bytes.len() as u64;
@@ -175,9 +177,17 @@ impl JournalFiles {
         Ok((file, position))
     }
 
+    /// Returns how to write the next file, given the number of groups in the last one. Small groups
+    /// are synced sooner if they bypass the page cache. Large ones are not, and readers find them
+    /// there if the file is kept. One file is never written in both ways, which Linux does not order.
+    pub fn mode_after(&self, groups: u64, keeps_files: bool) -> OpenMode {
+        let are_large = self.file_bytes >= groups.max(1) * CACHED_GROUP_BYTES_MIN;
+        if keeps_files && are_large { OpenMode::Shared } else { OpenMode::Dedicated }
+    }
+
     /// Prepares a file with this id: renames a retired file or an unused spare, or allocates a new
     /// file. The name is durable on return.
-    pub async fn begin(&self, id: u64) -> DiskResult<OpenJournalFile> {
+    pub async fn begin(&self, id: u64, mode: OpenMode) -> DiskResult<OpenJournalFile> {
         let path = self.path(id);
         let retired = self.inventory().spares.pop();
         if let Some(old) = retired {
@@ -195,8 +205,8 @@ impl JournalFiles {
             self.add_used(id);
         }
         self.disk.sync_directory(&self.directory).await?;
-        let synced = self.disk.open(&path, CreateMode::Existing, OpenMode::Dedicated).await?;
-        let ahead = self.disk.open(&path, CreateMode::Existing, OpenMode::Dedicated).await?;
+        let synced = self.disk.open(&path, CreateMode::Existing, mode).await?;
+        let ahead = self.disk.open(&path, CreateMode::Existing, mode).await?;
         Ok(OpenJournalFile { synced, ahead })
     }
 

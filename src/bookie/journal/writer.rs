@@ -28,7 +28,7 @@ use crate::bookie::ledger_state::FenceState;
 use crate::bookie::record::RecordKind;
 use crate::bookie::shared::Shared;
 use crate::domain::{AddError, EntryId};
-use crate::runtime::{DiskError, DiskErrorKind, DiskResult, Mailbox};
+use crate::runtime::{DiskError, DiskErrorKind, DiskResult, Mailbox, OpenMode};
 use crate::{invariant, reached};
 
 /// The longest time that queued adds wait for room in the write cache before they are refused.
@@ -110,6 +110,8 @@ pub(in crate::bookie) struct JournalWriter {
     position: JournalPosition,
     /// The sequence number of the next group to sync: the groups before it are durable.
     next_sync: u64,
+    /// The sequence number of the file's first group.
+    first_of_file: u64,
     /// Encodes the next group.
     builder: GroupBuilder,
     /// Holds the memory of the previous group, which may still be in use.
@@ -142,6 +144,7 @@ impl JournalWriter {
             file,
             position,
             next_sync: position.sequence,
+            first_of_file: position.sequence,
             builder: GroupBuilder::new(level),
             previous_builder: GroupBuilder::new(level),
             needs_marker: false,
@@ -156,7 +159,7 @@ impl JournalWriter {
 
     /// Writes groups until stopped.
     pub async fn run(mut self) {
-        self.make_next_ready();
+        self.make_next_ready(OpenMode::Dedicated);
         while let Some(group) = self.next_group().await {
             self.commit(group).await;
         }
@@ -431,30 +434,33 @@ impl JournalWriter {
     /// Continues in a new file. Everything in the old file is synced.
     async fn roll(&mut self) -> Result<(), DiskError> {
         let id = self.position.file + 1;
+        let keeps_files = self.shared.kept.lock().bytes(self.number) > 0;
+        let mode = self.files.mode_after(self.position.sequence - self.first_of_file, keeps_files);
         let ready = match self.next.take() {
             Some(next) => next.await.ok(),
             None => None,
         };
         self.file = match ready {
             Some(ready) => ready?,
-            None => self.files.begin(id).await?,
+            None => self.files.begin(id, mode).await?,
         };
         self.position.file = id;
         self.position.offset = 0;
-        self.make_next_ready();
+        self.first_of_file = self.position.sequence;
+        self.make_next_ready(mode);
         Ok(())
     }
 
     /// Prepares the next file in the background, because renaming, syncing the directory and
     /// opening take milliseconds. A file that is prepared but never used holds no groups, and its
     /// id is not used again.
-    fn make_next_ready(&mut self) {
+    fn make_next_ready(&mut self, mode: OpenMode) {
         let (sender, next) = oneshot::channel();
         let (files, id) = (self.files.clone(), self.position.file + 1);
         self.next = Some(next);
         self.shared.runtime.tasks.spawn("bookie-journal-next", async move {
             // The writer may have ended.
-            let _ = sender.send(files.begin(id).await);
+            let _ = sender.send(files.begin(id, mode).await);
         });
     }
 

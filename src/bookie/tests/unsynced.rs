@@ -121,7 +121,7 @@ fn a_file_is_never_handed_out_twice() {
             let reached = Arc::new(AtomicU64::new(0));
             let writing = async {
                 for id in 1..300 {
-                    files.begin(id).await.unwrap();
+                    files.begin(id, OpenMode::Dedicated).await.unwrap();
                     reached.store(id, Ordering::SeqCst);
                 }
             };
