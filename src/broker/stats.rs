@@ -3,7 +3,7 @@
 
 use super::compaction::CompactionStats;
 use super::distribution::ClassCounts;
-use super::messages::{AccessMode, ConnectionInfo, KeySharing, SubscriptionType};
+use super::messages::{AccessMode, ConnectionInfo, KeyRange, KeySharing, SubscriptionType};
 use crate::domain::{LedgerId, Position, WallTime};
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -77,7 +77,19 @@ pub struct TopicStats {
     pub ledgers: Vec<(u64, u64, u64)>,
     /// Entries appended and not yet confirmed.
     pub pending_adds: u64,
+    /// Entries stored since the topic was loaded.
+    pub entries_added: u64,
+    pub transactions: TransactionCounts,
     pub compaction: CompactionStats,
+}
+
+/// Transactions with messages in a topic.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TransactionCounts {
+    pub open: u64,
+    /// Since the snapshot from which the topic was loaded, like `aborted`.
+    pub committed: u64,
+    pub aborted: u64,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -165,6 +177,8 @@ pub struct ConsumerStats {
     pub blocked_on_unacked: bool,
     /// Mean number of messages per delivered entry.
     pub average_messages_per_entry: f64,
+    /// The keys of a Key_Shared consumer.
+    pub key_ranges: Vec<KeyRange>,
     pub last_acked: WallTime,
     pub last_consumed: WallTime,
     pub last_flow: WallTime,

@@ -5,6 +5,7 @@ Needs the jar files of `java/admin.xml` in target/java-admin.
 """
 
 import json
+import os
 import re
 import subprocess
 import sys
@@ -39,7 +40,7 @@ COMMANDS = [
     ("namespaces set-deduplication public/default --enable", "", f"{NAMESPACE}/deduplication", "true"),
     ("namespaces set-backlog-quota public/default --limit 10M --policy producer_exception", "",
      f"{NAMESPACE}/backlogQuotaMap", "producer_exception"),
-    ("namespaces grant-permission public/default --role r --actions produce", "Authorization is not enabled"),
+    ("namespaces grant-permission public/default --role r --actions produce", ""),
     ("namespaces bundles public/default", '"boundaries"'),
     ("namespaces unload public/default", ""),
     (f"topics create {TOPIC}", "", "/admin/v2/persistent/public/default", TOPIC),
@@ -71,8 +72,8 @@ COMMANDS = [
     (f"schemas get {TOPIC}", '"type": "STRING"'),
     ("bookies list-bookies", '"bookieId"'),
 ]
-# Refused without authorization, as by Pulsar.
-REFUSED = {"namespaces grant-permission public/default --role r --actions produce"}
+# Permissions can be granted only with access control, as in Pulsar.
+ACCESS = {"SEAWALL_ACCESS_ENABLED": "true", "SEAWALL_ACCESS_ANONYMOUS_ROLE": "anonymous", "SEAWALL_ACCESS_SUPERUSERS": "anonymous"}
 
 
 def publish(node, schema=pulsar.schema.BytesSchema(), messages=()):
@@ -89,7 +90,7 @@ def problem(node, command, printed, path=None, answer=None):
     java = ["java", "-XX:TieredStopAtLevel=1", "-cp", "target/java-admin/*", tool, "/dev/null"]
     done = subprocess.run(
         [*java, "--admin-url", node.admin_url, *command.split()], capture_output=True, text=True, timeout=120)
-    if (done.returncode != 0) != (command in REFUSED):
+    if done.returncode:
         return f"exit code {done.returncode}: {done.stderr.strip().splitlines()[-1:]}"
     if not re.search(printed, done.stdout + done.stderr, re.M):
         return f"printed {done.stdout!r}"
@@ -102,6 +103,7 @@ def problem(node, command, printed, path=None, answer=None):
 def main():
     groups = sys.argv[1:]
     problems = 0
+    os.environ.update(ACCESS)
     with tempfile.TemporaryDirectory() as folder, Node(f"{folder}/node") as node:
         commands = [row for row in COMMANDS if not groups or row[0].split()[0] in groups]
         for command, *expected in commands:

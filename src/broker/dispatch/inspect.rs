@@ -192,6 +192,11 @@ impl Machine {
         self.consumers.get(&consumer).is_some_and(|consumer| consumer.blocked)
     }
 
+    /// Returns the keys of a consumer; none unless the subscription is Key_Shared.
+    pub fn consumer_keys(&self, consumer: ConsumerKey) -> Vec<KeyRange> {
+        self.keys.ranges_of(consumer)
+    }
+
     /// Returns whether a consumer's connection had room at the last check.
     pub fn consumer_has_room(&self, consumer: ConsumerKey) -> bool {
         self.consumers.get(&consumer).is_some_and(|consumer| consumer.has_room)

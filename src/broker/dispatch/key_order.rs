@@ -57,6 +57,10 @@ impl KeyOrder {
         self.owners.conflict(ranges)
     }
 
+    pub(super) fn ranges_of(&self, consumer: ConsumerKey) -> Vec<KeyRange> {
+        self.owners.ranges_of(consumer)
+    }
+
     /// Returns the consumer that may get an entry now.
     pub(super) fn receiver(&self, slot: KeySlot, position: Position) -> Option<ConsumerKey> {
         let owner = self.owners.owner(slot)?;

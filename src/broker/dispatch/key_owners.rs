@@ -80,6 +80,26 @@ impl KeyOwners {
         next.or_else(|| self.ring.first()).map(|(_, owner)| *owner)
     }
 
+    /// Returns the slots of a consumer in ascending order.
+    pub(super) fn ranges_of(&self, consumer: ConsumerKey) -> Vec<KeyRange> {
+        if !self.ranges.is_empty() {
+            let own = self.ranges.iter().filter(|(_, (_, owner))| *owner == consumer);
+            return own.map(|(first, (last, _))| (*first, *last)).collect();
+        }
+        let slot = |(place, _): &(u32, ConsumerKey)| place >> 15;
+        let mut ranges = Vec::new();
+        for place in places(consumer).filter(|place| self.ring.contains(place)) {
+            let before = self.ring.range(..place).next_back();
+            ranges.push((before.map_or(0, |before| slot(before) + 1), slot(&place)));
+            if before.is_none() {
+                ranges.extend(self.ring.last().map(|last| (slot(last) + 1, u32::from(u16::MAX))));
+            }
+        }
+        ranges.retain(|(first, last)| first <= last);
+        ranges.sort_unstable();
+        ranges.into_iter().map(|(first, last)| (first as u16, last as u16)).collect()
+    }
+
     /// Returns the first of these ranges that overlaps another of them or a range of a consumer.
     pub(super) fn conflict(&self, ranges: &[KeyRange]) -> Option<KeyRange> {
         let overlaps = |(a, b): KeyRange, (c, d): KeyRange| a <= d && c <= b;
@@ -89,5 +109,27 @@ impl KeyOwners {
             let is_free = others.copied().all(|other| !overlaps(*range, other));
             (!is_free).then_some(*range)
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ranges_name_the_owner_of_every_slot() {
+        let mut owners = KeyOwners::default();
+        let consumers = (0..9).map(ConsumerKey);
+        consumers.clone().for_each(|consumer| owners.join(consumer, &[]));
+        let mut slots = 0;
+        for consumer in consumers {
+            for slot in
+                owners.ranges_of(consumer).into_iter().flat_map(|(first, last)| first..=last)
+            {
+                assert_eq!(owners.owner(KeySlot(slot)), Some(consumer));
+                slots += 1;
+            }
+        }
+        assert_eq!(slots, 1 << 16);
     }
 }

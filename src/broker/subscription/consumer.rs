@@ -72,6 +72,7 @@ impl ConnectedConsumer {
             } else {
                 outward.messages as f64 / self.entries as f64
             },
+            key_ranges: machine.consumer_keys(key),
             last_acked: self.seen.acked,
             last_consumed: self.seen.consumed,
             last_flow: self.seen.flow,

@@ -2,8 +2,9 @@
 
 use super::command::{ConsumerAddress, Reply};
 use super::task::TopicTask;
+use super::transactions::State;
 use crate::broker::error::BrokerError;
-use crate::broker::stats::{ConsumerStats, Flow, TopicStats};
+use crate::broker::stats::{ConsumerStats, Flow, TopicStats, TransactionCounts};
 use crate::broker::subscription::{Situation, why};
 use crate::domain::EntryId;
 
@@ -46,6 +47,11 @@ impl TopicTask {
                 .map(|(id, entries, bytes)| (id.0, *entries, *bytes))
                 .collect(),
             pending_adds: ledger.pending,
+            entries_added: self.storing.entries,
+            transactions: match &self.transactions.state {
+                State::Tracked(own) => own.isolation.counts(),
+                State::Unused | State::Opening => TransactionCounts::default(),
+            },
             compaction: self.shared.compaction(),
         }
     }

@@ -21,6 +21,8 @@ pub(super) struct Storing {
     appended: VecDeque<(Instant, usize)>,
     pub(super) latencies: Distribution,
     pub(super) sizes: Distribution,
+    /// Entries stored.
+    pub(super) entries: u64,
     /// Entries read for dispatch.
     pub(super) read: Meter,
     /// The latencies of all topics of the broker.
@@ -33,6 +35,7 @@ impl Storing {
             appended: VecDeque::new(),
             latencies: Distribution::new(LATENCIES, now),
             sizes: Distribution::new(SIZES, now),
+            entries: 0,
             read: Meter::new(now),
             of_broker,
         }
@@ -64,6 +67,7 @@ impl Storing {
                 stored += 1;
             }
             if stored > 0 {
+                self.entries += stored;
                 let micros = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
                 self.latencies.add(micros, stored, now);
                 self.of_broker.add(latency, stored, now);

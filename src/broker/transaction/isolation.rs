@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use crate::broker::managed_ledger::{Hidden, PositionSet};
+use crate::broker::stats::TransactionCounts;
 use crate::domain::{Instant, LedgerId, Position, TransactionId};
 
 /// Open transactions of a topic; messages of further ones are refused.
@@ -38,9 +39,16 @@ pub struct Isolation {
     /// The same, in the order of their ends.
     ended_order: VecDeque<TransactionId>,
     aborted_bytes: usize,
+    committed: u64,
+    aborted: u64,
 }
 
 impl Isolation {
+    pub fn counts(&self) -> TransactionCounts {
+        let Self { committed, aborted, .. } = *self;
+        TransactionCounts { open: self.open.len() as u64, committed, aborted }
+    }
+
     /// Returns the reason to refuse a message of a transaction, if there is one.
     pub fn refusal(&self, id: TransactionId) -> Option<&'static str> {
         if self.ended.contains(&id) {
@@ -97,6 +105,8 @@ impl Isolation {
             self.firsts.remove(&(first, id));
         }
         self.open_entries -= ended.entries.len();
+        self.committed += u64::from(commits);
+        self.aborted += u64::from(!commits);
         if !commits {
             hidden.aborted.extend(ended.entries);
             self.aborted_bytes = hidden.aborted.size();

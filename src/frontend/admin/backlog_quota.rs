@@ -115,6 +115,12 @@ pub(super) fn parse(mut quota: Value) -> Result<BacklogQuota, Refusal> {
     {
         quota["limitSize"] = limit;
     }
+    // Pulsar also takes numbers in quotes.
+    for field in ["limitSize", "limitTime"] {
+        if let Some(Ok(number)) = quota.get(field).and_then(Value::as_str).map(str::parse::<i64>) {
+            quota[field] = number.into();
+        }
+    }
     serde_json::from_value(quota).map_err(|error| Refusal::invalid(error.to_string()))
 }
 

@@ -209,6 +209,10 @@ pub(crate) fn sum(parts: Vec<TopicStats>) -> TopicStats {
         total.storage_bytes += part.storage_bytes;
         total.backlog_bytes += part.backlog_bytes;
         total.pending_adds += part.pending_adds;
+        total.throttled += part.throttled;
+        total.transactions.open += part.transactions.open;
+        total.transactions.committed += part.transactions.committed;
+        total.transactions.aborted += part.transactions.aborted;
         total.waiting_producers += part.waiting_producers;
         total.deduplicates |= part.deduplicates;
         total.last_publish = total.last_publish.max(part.last_publish);

@@ -488,9 +488,7 @@ pub(super) fn from_pulsar(body: &[u8], cluster: &str) -> Result<(Option<u32>, Po
     let sent: Option<Map<String, Value>> = serde_json::from_slice(body)
         .map_err(|error| Refusal::new(StatusCode::BAD_REQUEST, error.to_string()))?;
     for (field, mut value) in sent.unwrap_or_default() {
-        // A policy that is off may be on by default.
-        let is_set = value.is_boolean() && [SCHEMA_AUTO_UPDATE, DEDUPLICATION].contains(&&*field);
-        if is_neutral(&value) && !is_set {
+        if is_unset(&field, &value) {
             continue;
         }
         match field.as_str() {
@@ -513,8 +511,11 @@ pub(super) fn from_pulsar(body: &[u8], cluster: &str) -> Result<(Option<u32>, Po
             }
             known if Policies::NAMES.contains(&known) => {
                 if BY_CLUSTER.contains(&known) {
-                    value = value.get_mut(cluster).map(Value::take).unwrap_or_default();
+                    let other =
+                        || Refusal::invalid(format!("{known} must name the cluster {cluster}"));
+                    value = value.get_mut(cluster).map(Value::take).ok_or_else(other)?;
                 }
+                check_value(known, &mut value)?;
                 put_field(&mut policies, known, value)?;
             }
             unknown => {
@@ -524,6 +525,16 @@ pub(super) fn from_pulsar(body: &[u8], cluster: &str) -> Result<(Option<u32>, Po
         }
     }
     Ok((bundles, policies))
+}
+
+/// Returns whether a field of a new namespace sets nothing. In most policies 0, -1 and false mean
+/// something: no limit, for ever, forbidden.
+fn is_unset(field: &str, value: &Value) -> bool {
+    let is_always_sent = [SCHEMA_STRATEGY, SCHEMA_ENFORCED, "auth_policies", "persistence"];
+    if is_always_sent.contains(&field) || !Policies::NAMES.contains(&field) {
+        return is_neutral(value);
+    }
+    value.is_null() || *value == json!(-1) || *value == json!({})
 }
 
 fn is_neutral(value: &Value) -> bool {
@@ -540,6 +551,22 @@ fn is_neutral(value: &Value) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_new_namespace_keeps_policies_that_look_neutral() {
+        let sent = json!({
+            "retention_policies": { "retentionTimeInMinutes": -1, "retentionSizeInMB": -1 },
+            "autoTopicCreationOverride": { "allowAutoTopicCreation": false },
+            "autoSubscriptionCreationOverride": { "allowAutoSubscriptionCreation": false },
+            "message_ttl_in_seconds": 0,
+            "max_producers_per_topic": 0,
+            "deduplicationEnabled": false,
+        });
+        let (_, policies) = from_pulsar(sent.to_string().as_bytes(), "one").unwrap();
+        assert_eq!(Value::Object(fields_of(&policies)), sent);
+        let elsewhere = format!(r#"{{"topicDispatchRate": {{"two": {DISPATCH_RATE}}}}}"#);
+        assert!(from_pulsar(elsewhere.as_bytes(), "one").is_err());
+    }
 
     #[test]
     fn a_namespace_is_created_from_what_clients_send() {

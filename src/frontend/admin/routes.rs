@@ -3,11 +3,13 @@
 
 use std::sync::Arc;
 
-use axum::extract::DefaultBodyLimit;
-use axum::middleware::from_fn_with_state;
+use axum::extract::{DefaultBodyLimit, Request};
+use axum::middleware::{Next, from_fn, from_fn_with_state};
+use axum::response::{IntoResponse, Response};
 use axum::{Json, Router};
 use http::{Method, Uri};
 
+use super::paths::Query;
 use super::refusal::Refusal;
 use super::table::Table;
 use super::{
@@ -32,6 +34,7 @@ pub(crate) fn router(state: Arc<AdminState>) -> Router {
         .method_not_allowed_fallback(wrong_method)
         // The connection limits bodies.
         .layer(DefaultBodyLimit::disable())
+        .layer(from_fn(refuse_parameters))
         .layer(follow)
         .layer(refuse)
         .with_state(state)
@@ -63,6 +66,23 @@ pub(super) fn table() -> Table {
         .merge_topics(policies::topic_routes())
         .merge_topics(policy_sources::topic_routes())
         .merge_topics(backlog_quota::topic_routes())
+}
+
+/// Query parameters that change the meaning of a request in Pulsar, with the reason to refuse them.
+const REFUSED_PARAMETERS: [(&str, &str); 4] = [
+    ("isGlobal", "there is no other cluster to share policies with"),
+    ("bundle", "topics cannot be listed by bundle"),
+    ("destinationBroker", "the next owner of a bundle cannot be chosen"),
+    ("listenerName", "named listeners are for lookups by the binary protocol"),
+];
+
+async fn refuse_parameters(query: Query, request: Request, next: Next) -> Response {
+    for (name, reason) in REFUSED_PARAMETERS {
+        if query.value(name).is_some_and(|value| !["", "false"].contains(&value)) {
+            return Refusal::not_implemented(format!("{name}: {reason}")).into_response();
+        }
+    }
+    next.run(request).await
 }
 
 /// Returns the refusal of a route that may be Pulsar's.

@@ -1,6 +1,5 @@
-//! Statistics in the JSON format that Pulsar's clients, consoles and scripts read. Fields of
-//! unsupported features (transactions, chunks, offloading, delayed delivery, replication) have
-//! their neutral value.
+//! Statistics in the JSON format that Pulsar's clients, consoles and scripts read. Fields that are
+//! not measured have their neutral value; `docs/internals/pulsar_compatibility.md` lists them.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
@@ -162,6 +161,7 @@ pub(crate) struct ConsumerJson {
     last_consumed_flow_timestamp: u64,
     read_position_when_joining: Option<String>,
     key_hash_ranges: Option<Vec<String>>,
+    key_hash_range_arrays: Option<Vec<(u16, u16)>>,
     metadata: BTreeMap<String, String>,
 }
 
@@ -270,6 +270,14 @@ impl TopicJson {
                 .subscriptions
                 .iter()
                 .fold(0, |found, one| earlier(found, one.oldest_unacknowledged.0)),
+            ongoing_txn_count: stats.transactions.open,
+            committed_txn_count: stats.transactions.committed,
+            aborted_txn_count: stats.transactions.aborted,
+            delayed_message_index_size_in_bytes: stats
+                .subscriptions
+                .iter()
+                .map(|one| one.delayed_bytes)
+                .sum(),
             topic_creation_time_stamp: stats.created.0,
             last_publish_timestamp: stats.last_publish.0,
             waiting_publishers: stats.waiting_producers,
@@ -321,7 +329,7 @@ impl InternalStatsJson {
             ..CursorJson::default()
         });
         Self {
-            entries_added_counter: stats.inward.messages,
+            entries_added_counter: stats.entries_added,
             number_of_entries: stats.ledgers.iter().map(|(_, entries, _)| entries).sum(),
             total_size: stats.storage_bytes,
             current_ledger_entries: current_entries,
@@ -410,6 +418,8 @@ fn subscription(stats: &SubscriptionStats) -> SubscriptionJson {
 }
 
 fn consumer(stats: &ConsumerStats) -> ConsumerJson {
+    let ranges = Some(&stats.key_ranges).filter(|ranges| !ranges.is_empty());
+    let text = |(first, last): &(u16, u16)| format!("[{first}, {last}]");
     ConsumerJson {
         consumer_name: stats.consumer_name.clone(),
         msg_rate_out: finite(stats.outward.message_rate),
@@ -429,7 +439,8 @@ fn consumer(stats: &ConsumerStats) -> ConsumerJson {
         last_consumed_timestamp: stats.last_consumed.0,
         last_consumed_flow_timestamp: stats.last_flow.0,
         read_position_when_joining: None,
-        key_hash_ranges: None,
+        key_hash_ranges: ranges.map(|ranges| ranges.iter().map(text).collect()),
+        key_hash_range_arrays: ranges.cloned(),
         metadata: stats.metadata.iter().cloned().collect(),
     }
 }

@@ -90,8 +90,8 @@ struct MessageId {
     entry_id: i64,
     #[serde(default)]
     batch_index: Option<i32>,
-    /// True: the message itself is not meant, but the one after it.
-    #[serde(default)]
+    /// True: the message itself is not meant, but the one after it. Java sends `excluded`.
+    #[serde(default, alias = "excluded")]
     is_excluded: bool,
     /// The properties of a new subscription.
     #[serde(default)]

@@ -212,6 +212,17 @@ async fn messages_are_published_and_listed() {
         .expect(200, "GET", &format!("{topic}/stats?getEarliestTimeInBacklog=true"), "")
         .await;
     assert!(stats["subscriptions"]["s"]["earliestMsgPublishTimeInBacklog"].as_u64() > Some(0));
+    let (ledger, entry) = next.split_once(':').unwrap();
+    for (excluded, backlog) in [("excluded", 1), ("other", 2), ("isExcluded", 1)] {
+        let id = format!(r#"{{"ledgerId": {ledger}, "entryId": {entry}, "{excluded}": true}}"#);
+        server.expect(204, "POST", &reset, &id).await;
+        let stats = server.expect(200, "GET", &format!("{topic}/stats"), "").await;
+        assert_eq!(stats["subscriptions"]["s"]["msgBacklog"], backlog, "{excluded}");
+    }
+    server.expect(204, "POST", &format!("{topic}/maxProducers?isGlobal=false"), "1").await;
+    server.expect(501, "POST", &format!("{topic}/maxProducers?isGlobal=true"), "1").await;
+    let quota = r#"{"limit": "10240", "policy": "producer_request_hold"}"#;
+    server.expect(204, "POST", &format!("{topic}/backlogQuota"), quota).await;
 }
 
 #[tokio::test]
