@@ -11,8 +11,7 @@ use serde_json::json;
 use seawall::access::{AccessConfig, Permissions, SigningKey, TokenClaims, TokenSource};
 use seawall::broker::{Policies, PolicyLevel};
 use seawall::client::{
-    ClientError, ClientOptions, ConsumerOptions, OutgoingMessage, Producer, ProducerOptions,
-    PulsarClient,
+    ClientError, ClientOptions, OutgoingMessage, Producer, ProducerOptions, PulsarClient,
 };
 use seawall::domain::NamespaceName;
 use seawall::frontend::pulsar::PulsarConfig;
@@ -21,11 +20,11 @@ use seawall::pulsar_protocol::proto::ServerError;
 use crate::node_place::{Place, on_node_with};
 
 const SECRET: &[u8] = b"the secret of these tests has more than 32 bytes";
-const HOUR: u64 = 3600;
+pub const HOUR: u64 = 3600;
 
 /// Runs a test on a node whose clients need tokens. `producer`, `consumer` and `both` may use the default
 /// namespace.
-fn on_secured_node(test: impl AsyncFnOnce(&Place)) {
+pub fn on_secured_node(test: impl AsyncFnOnce(&Place)) {
     let pulsar =
         PulsarConfig { keep_alive: Duration::from_millis(200), ..PulsarConfig::new("127.0.0.1:0") };
     on_node_with(
@@ -60,7 +59,7 @@ async fn permit(place: &Place, roles: serde_json::Value) {
     place.broker.change_policies(&level, change).await.unwrap();
 }
 
-fn token(place: &Place, role: &str, seconds: u64) -> String {
+pub fn token(place: &Place, role: &str, seconds: u64) -> String {
     let expires = place.runtime.clock.wall().0 / 1000 + seconds;
     let claims = json!({ "sub": role, "exp": expires });
     let claims: TokenClaims = serde_json::from_value(claims).unwrap();
@@ -96,30 +95,6 @@ fn code<T>(result: Result<T, ClientError>) -> Option<ServerError> {
         Err(ClientError::Refused { code, .. }) => Some(code),
         Err(error) => panic!("{error}"),
     }
-}
-
-#[test]
-fn each_role_may_do_what_it_is_permitted_to() {
-    on_secured_node(async |place| {
-        for bad in [None, Some("nonsense".to_owned()), Some(token(place, "both", 0))] {
-            assert_eq!(code(connect(place, bad).await), Some(ServerError::AuthenticationError));
-        }
-        let denied = Some(ServerError::AuthorizationError);
-        for (role, produces, consumes) in [
-            ("superuser", None, None),
-            ("both", None, None),
-            ("producer", None, denied),
-            ("consumer", denied, None),
-            ("stranger", denied, denied),
-        ] {
-            let client = connect(place, Some(token(place, role, HOUR))).await.unwrap();
-            let producer = client.producer("t", ProducerOptions::default()).await;
-            assert_eq!(code(producer), produces, "{role} produces");
-            let consumer = client.consumer("t", role, ConsumerOptions::default()).await;
-            assert_eq!(code(consumer), consumes, "{role} consumes");
-            client.close().await;
-        }
-    });
 }
 
 #[test]

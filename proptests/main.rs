@@ -38,6 +38,7 @@ mod recovery_model;
 mod remote_bookie_in_simulation;
 mod repair_model;
 mod repair_world;
+mod roles;
 mod rpc_in_simulation;
 mod small_node;
 mod streams_model;

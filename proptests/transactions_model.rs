@@ -9,7 +9,7 @@ use seawall::broker::cursor::{CursorState, EntryState};
 use seawall::broker::managed_ledger::{Chain, Hidden};
 use seawall::broker::transaction::{Isolation, Machine, Moment, Record, TransactionError};
 use seawall::broker::{AckRequest, AckTarget, AckType, TransactionAck};
-use seawall::domain::{EntryId, Instant, LedgerId, Position, TransactionId, WallTime};
+use seawall::domain::{EntryId, FormatLevel, Instant, LedgerId, Position, TransactionId, WallTime};
 
 const NOW: Instant = Instant(0);
 
@@ -138,7 +138,7 @@ proptest! {
             let mut fresh = None;
             match request {
                 Request::Begin(timeout) => {
-                    fresh = machine.begin(Duration::from_secs(timeout), None, at).ok();
+                    fresh = machine.begin(Duration::from_secs(timeout), None, FormatLevel::NEWEST, at).ok();
                 }
                 Request::End(one, commits) => {
                     let Some(number) = pick(one) else { continue };

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use seawall::client::{
     ClientOptions, ConsumerOptions, OutgoingMessage, ProducerOptions, PulsarClient, RawConnection,
+    publish_frame,
 };
 use seawall::pulsar_protocol::{Command, proto};
 use seawall::simulator::plan::{Plan, Topology};
@@ -59,6 +60,44 @@ fn one_reachable_broker_is_enough() {
             let stats = stage.admin("GET", &path, "").await;
             assert_eq!(stats["msgInCounter"], 5, "{stats}");
         }
+    });
+}
+
+#[test]
+fn a_client_without_tunnels_is_relayed() {
+    scenario_with(Topology::Cluster, three_brokers, |mut stage| async move {
+        stage.ask_only(Some("broker-0"));
+        for number in 0..TOPICS {
+            stage.admin("PUT", &format!("/persistent/public/default/t{number}"), "").await;
+        }
+        let runtime = stage.client_runtime();
+        let publishing = async move {
+            let mut client =
+                RawConnection::connect(&runtime, "broker-0:6650", LIMIT).await.unwrap();
+            client.handshake().await.unwrap();
+            for producer_id in 0..TOPICS as u64 {
+                let topic = format!("t{producer_id}");
+                let open = proto::CommandProducer { topic, producer_id, ..Default::default() };
+                client.send_command(&Command::Producer(open)).await.unwrap();
+                let answer = client.next_command().await.unwrap();
+                assert!(matches!(answer, Command::ProducerSuccess(_)), "{answer:?}");
+            }
+            // The relays must answer the pings of the other brokers.
+            for _ in 0..150 {
+                runtime.clock.sleep(Duration::from_secs(1)).await;
+                client.send_command(&Command::Pong(proto::CommandPong {})).await.unwrap();
+            }
+            let message = OutgoingMessage::new(vec![7; 60_000]);
+            for id in 0..TOPICS as u64 {
+                client.send_bytes(&publish_frame(id, 0, "p", 1, &message)).await.unwrap();
+            }
+            let mut receipts = 0;
+            while receipts < TOPICS {
+                let answer = client.next_command().await.unwrap();
+                receipts += usize::from(matches!(answer, Command::SendReceipt(_)));
+            }
+        };
+        stage.client(publishing).await;
     });
 }
 

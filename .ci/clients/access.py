@@ -1,14 +1,19 @@
 """Access control and TLS with an unmodified client: a node that secures itself, tokens, permissions and quotas made with
 the command line, and the console's login."""
 
+import base64
 import http.cookiejar
 import json
 import os
+import pathlib
+import socket
 import ssl
 import subprocess
 import tempfile
+import time
 import urllib.error
 import urllib.request
+import warnings
 
 import pulsar
 
@@ -27,19 +32,19 @@ def seawall(security, *words, token="admin.token"):
     return done.stdout
 
 
-def client(security, token=None, tls=True, node=None, patience=10):
+def client(security, token=None, tls=True, node=None):
     """Returns a client with the token in this file."""
     authentication = pulsar.AuthenticationToken(open(f"{security}/{token}").read()) if token else None
     url = f"pulsar+ssl://localhost:{PORTS['SEAWALL_TLS_PULSAR_PORT']}" if tls else node.service_url
     return pulsar.Client(url, authentication=authentication, tls_trust_certs_file_path=f"{security}/authority.pem",
-                         operation_timeout_seconds=patience, logger=pulsar.ConsoleLogger(pulsar.LoggerLevel.Error))
+                         operation_timeout_seconds=10, logger=pulsar.ConsoleLogger(pulsar.LoggerLevel.Error))
 
 
 def refuses(action):
     """Checks that a call ends with an error about credentials or rights."""
     try:
         action()
-    except (pulsar.AuthorizationError, pulsar.AuthenticationError, pulsar.ConnectError, pulsar.Timeout):
+    except (pulsar.AuthorizationError, pulsar.AuthenticationError):
         return
     raise AssertionError("not refused")
 
@@ -57,10 +62,64 @@ def check_roles(node, security):
     assert consumer.receive(10_000).data() == b"hello"
     refuses(lambda: writer.subscribe(TOPIC, "s2"))
     refuses(lambda: reader.create_producer(TOPIC))
-    # The client tries for as long as it may.
-    refuses(lambda: client(security, tls=False, node=node, patience=2).create_producer(TOPIC))
+    refuses(lambda: client(security, tls=False, node=node).create_producer(TOPIC))
     writer.close()
     reader.close()
+
+
+def check_audit(node, security):
+    """Refusals before any request, and changes, are in the log at its default level."""
+    seawall(security, "certificates", "init", "--directory", f"{security}/foreign")
+    seawall(security, "certificates", "client", "--directory", f"{security}/foreign", "--name", "admin")
+    for case in "TLS 1.1", "foreign certificate", "other name":
+        context = ssl.create_default_context(cafile=f"{security}/authority.pem")
+        context.check_hostname = False
+        if case == "TLS 1.1":
+            warnings.simplefilter("ignore", DeprecationWarning)
+            context.set_ciphers("DEFAULT:@SECLEVEL=0")
+            context.minimum_version = context.maximum_version = ssl.TLSVersion.TLSv1_1
+        if case == "foreign certificate":
+            context.load_cert_chain(f"{security}/foreign/admin.pem", f"{security}/foreign/admin.key")
+        with socket.create_connection(("localhost", PORTS["SEAWALL_TLS_PULSAR_PORT"]), timeout=10) as plain:
+            try:
+                context.wrap_socket(plain, server_hostname="other.test" if case == "other name" else "localhost").recv(1)
+                raise AssertionError(f"accepted: {case}")
+            except (ssl.SSLError, ConnectionError):
+                pass
+    header, claims = (base64.urlsafe_b64encode(part).decode().rstrip("=") for part in (b'{"alg":"none"}', b'{"sub":"admin"}'))
+    pathlib.Path(f"{security}/unsigned.token").write_text(f"{header}.{claims}.")
+    refuses(lambda: client(security, "unsigned.token").create_producer(TOPIC))
+    wanted = {'operation="TLS"': 3, 'operation="Login"': 2, 'allowed role="admin"': 2}
+    for _ in range(100):
+        log = pathlib.Path(f"{node.folder}.log").read_text()
+        if all(log.count(words) >= count for words, count in wanted.items()):
+            return
+        time.sleep(0.1)
+    raise AssertionError(log)
+
+
+def check_profiles(folder, security):
+    """Our own commands log in at all three ports with every kind of credentials."""
+    seawall(security, "certificates", "client", "--directory", security, "--name", "admin")
+    pulsar_port, http_port, grpc_port = PORTS.values()
+    common = (f"url = 'pulsar+ssl://localhost:{pulsar_port}'\nadmin_url = 'https://localhost:{http_port}'\n"
+              f"grpc = 'localhost:{grpc_port}'\nca = '{security}/authority.pem'")
+    logins = {
+        "token": f"token_file = '{security}/admin.token'",
+        "command": f"token_command = ['cat', '{security}/admin.token']",
+        "password": "password_file = 'password'",
+        "certificate": f"client_certificate = '{security}/admin.pem'\nclient_key = '{security}/admin.key'",
+        "nothing": "",
+    }
+    home = pathlib.Path(folder, "seawall")
+    home.mkdir()
+    (home / "password").write_text("admin:secret\n")
+    (home / "profiles.toml").write_text("".join(f"[{name}]\n{common}\n{login}\n" for name, login in logins.items()))
+    for name in logins:
+        for command in "produce profiles -m hello", "admin tenants list", "append profiles-stream -m hello":
+            done = subprocess.run([BINARY, *command.split(), "--profile", name], capture_output=True, text=True,
+                                  timeout=60, env=os.environ | {"XDG_CONFIG_HOME": folder})
+            assert (done.returncode == 0) == (name != "nothing"), (name, command, done.stderr)
 
 
 def check_backup(security):
@@ -120,14 +179,20 @@ def check_console(security):
 
 
 def main():
-    os.environ.update(PORTS)
+    passwords = tempfile.NamedTemporaryFile(buffering=0)
+    passwords.write(b"admin:$apr1$yBjHGQDG$cGWkrH/.gbtEjqH52VuZ2/\n")  # "secret"
+    os.environ.update(PORTS, SEAWALL_ACCESS_PASSWORD_FILE=passwords.name, SEAWALL_TLS_REFUSE_OTHER_NAMES="true")
     with tempfile.TemporaryDirectory() as folder, Node(f"{folder}/node", options=["--secure"]) as node:
         security = f"{folder}/node/security"
         check_roles(node, security)
         check_backup(security)
         check_quota(security)
         check_console(security)
+        check_audit(node, security)
+        check_profiles(folder, security)
         node.stop()
+        forgotten = subprocess.run([BINARY, "standalone", "--data", node.folder], capture_output=True, text=True, timeout=60)
+        assert "was served with --secure" in forgotten.stderr, forgotten
     print("access control: tokens, permissions, quotas, TLS and the console's login work", flush=True)
 
 

@@ -93,12 +93,12 @@ def client_of(url, patience=60, **options):
 
 
 def topics_of_brokers(http, token=None):
-    """Returns a topic of each broker, by the broker's URL."""
+    """Returns a topic of each broker, by the broker's HTTP URL."""
     found = {}
     for number in range(1000):
         topic = f"one-address-{number}"
         answer = ask(http, f"/lookup/v2/topic/persistent/public/default/{topic}", token=token)[1]
-        found.setdefault(json.loads(answer)["brokerUrl"], topic)
+        found.setdefault(json.loads(answer)["httpUrl"], topic)
         if len(found) == 3:
             return found
     raise AssertionError(f"not all brokers get topics: {found}")
@@ -134,14 +134,20 @@ def open_client(url, http, others, _folder):
     client = client_of(url)
     topics = topics_of_brokers(http)
     use_topics(client, topics, http)
-    broker = next(broker for broker in topics if broker != url)
-    producer = client.create_producer(topics[broker], send_timeout_millis=60_000)
-    producer.send(b"before")
+    broker = next(broker for broker in topics if broker != http)
+    # Lookups by HTTP cannot name a tunnel, so the first node relays this client's commands.
+    relayed = client_of(http)
+    use_topics(relayed, topics, http)
+    producers = [one.create_producer(topics[broker], send_timeout_millis=60_000) for one in (client, relayed)]
+    for producer in producers:
+        producer.send(b"before")
     # The other process kills this broker when it reads the line.
     print(broker, flush=True)
     sys.stdin.readline()
     began = time.monotonic()
-    producer.send(b"after")
+    for producer in producers:
+        producer.send(b"after")
+    relayed.close()
     print(f"  the broker behind the tunnel was killed: {time.monotonic() - began:.1f} s until a receipt", flush=True)
     client.close()
 
@@ -155,8 +161,11 @@ def secured_client(url, http, others, folder):
     topics = topics_of_brokers(http, token["admin"])
     use_topics(client, topics, http, token["admin"])
     client.close()
+    relayed = client_of(http, authentication=pulsar.AuthenticationToken(token["admin"]))
+    use_topics(relayed, topics, http, token["admin"])
+    relayed.close()
     # Clients that name a listener are sent to the broker itself, and can reach the first one only.
-    near = next(topic for broker, topic in topics.items() if int(broker.rsplit(":")[-1]) not in json.loads(others))
+    near = next(topic for broker, topic in topics.items() if broker == http)
     far = next(topic for topic in topics.values() if topic != near)
     for listener, topic, works in ("direct", near, True), ("direct", far, False), ("unknown", near, False):
         client = client_of(url, 3, authentication=pulsar.AuthenticationToken(token["admin"]), listener_name=listener, **trust)
@@ -272,7 +281,7 @@ def main():
             let_in(sockets, port(url))
         client = hidden("open_client", first.pulsar, first.http, hidden_ports, security, sockets)
         broker = client.stdout.readline().strip()
-        victim = next(node for node in others if node.pulsar == broker)
+        victim = next(node for node in others if node.http == broker)
         victim.kill()
         client.stdin.write("killed\n")
         finish(client)

@@ -38,7 +38,11 @@ pub fn pulsar_port() -> Check {
             bytes::BytesMut::from(&*place.exchange(&address, &[bytes], Duration::ZERO));
         while let Some(frame) = next_frame(&mut answer, usize::MAX).expect("a good frame") {
             let command = Command::decode(&frame.command).expect("a good command");
-            assert!(matches!(command, Command::Error(_)), "a stranger got {command:?}");
+            // The C++ client is refused with the answer to its first request.
+            let is_late = bytes.windows(10).any(|part| part == b"Pulsar-CPP")
+                && (matches!(command, Command::Connected(_))
+                    || format!("{command:?}").contains("Unable to authenticate"));
+            assert!(matches!(command, Command::Error(_)) || is_late, "a stranger got {command:?}");
         }
         check_nothing_is_left(&place);
     })
@@ -92,7 +96,7 @@ pub fn tls_port() -> Check {
     let server = server.expect("good files");
     Box::new(move |bytes| {
         let (near, far) = pipe();
-        let plain = place.run(read_through(near, server.wrap(far, false), bytes));
+        let plain = place.run(read_through(near, server.wrap(far, "stranger", false), bytes));
         assert!(plain.is_empty(), "bytes without a handshake");
     })
 }

@@ -25,6 +25,8 @@ settings! {
         /// Claim of a token that contains the role.
         #[allowed(NotEmpty)]
         pub token_role_claim: String = "sub".to_owned(),
+        /// Refuse tokens that do not name their key (`kid`). Those made by Pulsar's tools never do.
+        pub token_key_id_required: bool = false,
         /// Audience that tokens must be made for. Empty: any.
         pub token_audience: String = String::new(),
         /// OpenID Connect issuers whose tokens are accepted, for example

@@ -3,7 +3,6 @@
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
-use super::audit::Audit;
 use super::cluster_key::{self, ClusterKey};
 use super::config::AccessConfig;
 use super::credentials::{Credentials, LoginError};
@@ -12,6 +11,7 @@ use super::issuers::Issuers;
 use super::principal::{Principal, Proof};
 use super::secrets::{SecretFiles, Secrets};
 use super::token::{TokenRules, read_unverified};
+use crate::connection::Audit;
 use crate::domain::{Instant, WallTime};
 use crate::reached;
 use crate::runtime::{Clock, PeerCertificate, Refreshed, Runtime, ShutdownSignal};
@@ -116,6 +116,9 @@ impl Gate {
                     let key = self.cluster_key.get().ok_or_else(unknown)?;
                     return key.verify(token, now).map_err(LoginError);
                 }
+                if self.config.token_key_id_required && header["kid"].is_null() {
+                    return Err(LoginError("the token does not name its key".to_owned()));
+                }
                 let AccessConfig { token_role_claim, token_audience, .. } = &self.config;
                 let rules = TokenRules { role_claim: token_role_claim, audience: token_audience };
                 let proven = self.issuers.verify(token, &claims, now);
@@ -176,6 +179,7 @@ impl Gate {
         outcome: Result<(), &Denied>,
     ) {
         if self.config.enabled {
+            let outcome = outcome.map_err(|Denied(reason)| reason.as_str());
             self.audit.write(now, who, operation, resource, outcome);
         }
     }

@@ -4,7 +4,6 @@
 //! [`Right`] that an operation needs; front ends name that right for every operation they offer. Without
 //! access control everyone may do everything.
 
-mod audit;
 mod cluster_key;
 mod config;
 mod credentials;
@@ -24,7 +23,7 @@ mod token_source;
 
 pub use cluster_key::{ClusterKey, PURPOSE_TRANSACTIONS};
 pub use config::AccessConfig;
-pub use credentials::{Credentials, LoginError};
+pub use credentials::{Authorization, Credentials, LoginError};
 pub use decision::{Denied, Grants, Right, decide};
 pub use gate::Gate;
 pub use issuers::IssuerConfig;

@@ -1,25 +1,41 @@
-//! The source of a client's tokens.
+//! The source of a client's credentials.
 
 use std::fmt;
 use std::sync::Arc;
 
-/// A source of tokens. Asked for each connection, and when a server wants a fresh token.
+use super::Authorization;
+
+/// A source of credentials, usually tokens. Asked for each connection, and when a server wants fresh ones.
 #[derive(Clone)]
-pub struct TokenSource(Arc<dyn Fn() -> Option<String> + Send + Sync>);
+pub enum TokenSource {
+    Token(Arc<dyn Fn() -> Option<String> + Send + Sync>),
+    /// `name:password`.
+    Password(String),
+    /// The certificate with which the client connects.
+    Certificate,
+}
 
 impl TokenSource {
     pub fn new(read: impl Fn() -> Option<String> + Send + Sync + 'static) -> Self {
-        Self(Arc::new(read))
+        Self::Token(Arc::new(read))
     }
 
-    /// Returns the current token, if there is one.
-    pub fn token(&self) -> Option<String> {
-        (self.0)()
+    /// Returns Pulsar's name of the method and its data, if there are credentials at present.
+    pub fn for_pulsar(&self) -> Option<(&'static str, String)> {
+        match self {
+            Self::Token(read) => Some(("token", read()?)),
+            Self::Password(text) => Some(("basic", text.clone())),
+            Self::Certificate => Some(("tls", String::new())),
+        }
     }
 
     /// Returns the value of the header `Authorization`.
     pub fn authorization(&self) -> Option<String> {
-        self.token().map(|token| format!("Bearer {token}"))
+        match self {
+            Self::Token(read) => Some(Authorization::Bearer(read()?).header()),
+            Self::Password(text) => Some(Authorization::Basic(text.clone()).header()),
+            Self::Certificate => None,
+        }
     }
 }
 

@@ -4,7 +4,7 @@ use std::future::Future;
 
 use clap::Args;
 
-use super::login::{LoginOptions, LoginParts};
+use super::login::{LoginOptions, LoginParts, Service};
 use super::output::print_error;
 use super::{FAILED, USAGE};
 use crate::client::{ClientError, ClientOptions, PulsarClient, StreamClient, StreamError};
@@ -13,9 +13,9 @@ use crate::runtime::{Runtime, real};
 
 #[derive(Clone, Debug, Args)]
 pub(super) struct ConnectionOptions {
-    /// Service URL of a broker
-    #[arg(long, env = "SEAWALL_URL", default_value = "pulsar://localhost:6650")]
-    url: String,
+    /// Service URL of a broker [default: pulsar://localhost:6650, or port 6651 with --ca]
+    #[arg(long, env = "SEAWALL_URL")]
+    url: Option<String>,
     #[command(flatten)]
     login: LoginOptions,
 }
@@ -45,10 +45,11 @@ where
     F: Future<Output = Result<u8, ClientFailure>>,
 {
     let ended = real::run(|| async {
-        let LoginParts { runtime, token } = options.login.parts().map_err(ClientFailure::Usage)?;
-        let is_encrypted = options.login.is_encrypted();
+        let parts = options.login.parts(Service::Pulsar, options.url.as_deref());
+        let LoginParts { address, runtime, is_encrypted, token } =
+            parts.map_err(ClientFailure::Usage)?;
         let client_options = ClientOptions { token, is_encrypted, ..ClientOptions::default() };
-        let client = PulsarClient::connect(&runtime, &options.url, client_options).await?;
+        let client = PulsarClient::connect(&runtime, &address, client_options).await?;
         let ended = work(runtime, client.clone()).await;
         client.close().await;
         ended
@@ -74,9 +75,9 @@ where
 #[derive(Clone, Debug, Args)]
 pub(super) struct StreamConnection {
     /// gRPC addresses of brokers, separated by commas; the broker that serves the stream is looked
-    /// up
-    #[arg(long, env = "SEAWALL_GRPC", default_value = "localhost:9090", value_delimiter = ',')]
-    grpc: Vec<String>,
+    /// up [default: localhost:9090, or port 9091 with --ca]
+    #[arg(long, env = "SEAWALL_GRPC")]
+    grpc: Option<String>,
     #[command(flatten)]
     login: LoginOptions,
 }
@@ -101,9 +102,11 @@ where
     F: Future<Output = Result<u8, StreamFailure>>,
 {
     let ended = real::run(|| async {
-        let parts = connection.login.parts().map_err(|error| StreamError::usage(&error))?;
-        let LoginParts { runtime, token } = parts;
-        let client = StreamClient::new(&runtime, &connection.grpc, stream)?;
+        let parts = connection.login.parts(Service::Grpc, connection.grpc.as_deref());
+        let LoginParts { address, runtime, token, .. } =
+            parts.map_err(|error| StreamError::usage(&error))?;
+        let addresses: Vec<String> = address.split(',').map(str::to_owned).collect();
+        let client = StreamClient::new(&runtime, &addresses, stream)?;
         work(client.with_token(token)).await
     });
     match ended {

@@ -16,6 +16,7 @@ mod login;
 mod node;
 mod output;
 mod produce;
+mod profile;
 mod read;
 mod secure;
 mod settings;
@@ -58,7 +59,7 @@ struct LogOptions {
         value_name = "FILTER",
         long = "log",
         env = "SEAWALL_LOG",
-        default_value = "warn",
+        default_value = "warn,audit=info",
         global = true
     )]
     filter: String,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 
 use super::output::{print_error, print_line};
-use super::secure::{Secured, secure};
+use super::secure::{Secured, check_not_forgotten, secure};
 use super::settings::{Problem, Problems, SettingFlags, Source};
 use super::{FAILED, GOOD, USAGE};
 use crate::node::{Node, NodeConfig};
@@ -68,7 +68,11 @@ pub(super) struct ServerCommand {
 pub(super) fn standalone(command: &StandaloneCommand) -> u8 {
     let mut source = Source::read(command.config.as_deref());
     command.settings.add_to(&mut source);
-    let secured = match command.secure.then(|| secure(&mut source)).transpose() {
+    let secured = match command.secure {
+        true => secure(&mut source).map(Some),
+        false => check_not_forgotten(&source).map(|()| None),
+    };
+    let secured = match secured {
         Ok(secured) => secured,
         Err(error) => {
             print_error(&error);
@@ -150,6 +154,7 @@ async fn serve(config: NodeConfig, secured: Option<Secured>) -> u8 {
     }
     let runtime = real::runtime();
     let (data, tls_port) = (config.data.display().to_string(), config.tls.pulsar_port);
+    let https_port = config.tls.http_port;
     let starting = Box::pin(Node::start(runtime.clone(), config));
     let started = tokio::select! {
         biased;
@@ -184,6 +189,9 @@ async fn serve(config: NodeConfig, secured: Option<Secured>) -> u8 {
         print_line(&format!(
             "         seawall produce my-topic -m hello --url pulsar+ssl://localhost:{tls_port} --ca {authority} \
              --token-file {token}"
+        ));
+        print_line(&format!(
+            "         The console takes the same token: https://localhost:{https_port}/console/"
         ));
     }
     print_line(&"ready");

@@ -12,6 +12,7 @@ use crate::access::SigningKey;
 /// The role of the token that is created.
 const ADMIN: &str = "admin";
 const CERTIFICATE: &str = "node";
+const TOKEN: &str = "admin.token";
 const REVOKED: &str = "revoked";
 const VALIDITY: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 
@@ -21,12 +22,27 @@ pub(super) struct Secured {
     pub(super) token: PathBuf,
 }
 
+fn folder(source: &Source) -> PathBuf {
+    PathBuf::from(source.text("data")).join("security")
+}
+
+/// Fails if the data was served with `--secure` before and the settings say nothing about access.
+pub(super) fn check_not_forgotten(source: &Source) -> Result<(), String> {
+    if folder(source).join(TOKEN).exists() && !source.is_given("access.enabled") {
+        let data = source.text("data");
+        return Err(format!(
+            "{data} was served with --secure: add it again, or set access.enabled = false"
+        ));
+    }
+    Ok(())
+}
+
 /// Creates keys, certificate and token below the data folder unless they exist, and sets the settings
 /// that use them. Settings that are given win.
 pub(super) fn secure(source: &mut Source) -> Result<Secured, String> {
-    let folder = PathBuf::from(source.text("data")).join("security");
+    let folder = folder(source);
     let path = |name: &str| folder.join(name);
-    let token = path("admin.token");
+    let token = path(TOKEN);
     if !token.exists() {
         create(&folder, &source.text("pulsar.advertised"))?;
     }
@@ -63,5 +79,5 @@ fn create(folder: &Path, advertised: &str) -> Result<(), String> {
     write_private(&folder.join("token.key"), &secret)?;
     let token = sign(&SigningKey::parse(&secret)?, None, ADMIN, None, None)?;
     // Written last: it shows that all files are there.
-    write_private(&folder.join("admin.token"), token.as_bytes())
+    write_private(&folder.join(TOKEN), token.as_bytes())
 }

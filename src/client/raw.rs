@@ -113,8 +113,8 @@ pub(super) fn connect_command(token: Option<&TokenSource>, through_to: Option<&s
 
 /// Returns the name of the login method and its data.
 fn credentials(token: Option<&TokenSource>) -> (&'static str, Option<Bytes>) {
-    match token.and_then(TokenSource::token) {
-        Some(token) => ("token", Some(token.into())),
+    match token.and_then(TokenSource::for_pulsar) {
+        Some((method, data)) => (method, Some(data.into())),
         None => ("none", None),
     }
 }
@@ -122,11 +122,11 @@ fn credentials(token: Option<&TokenSource>) -> (&'static str, Option<Bytes>) {
 /// Returns the answer to a broker that asks for new credentials. `None` without a token: the connection can
 /// be used until the old one expires.
 pub(super) fn auth_response(token: Option<&TokenSource>) -> Option<Command> {
-    let token = token?.token()?;
+    let (method, data) = token?.for_pulsar()?;
     Some(Command::AuthResponse(proto::CommandAuthResponse {
         response: Some(proto::AuthData {
-            auth_method_name: Some("token".to_owned()),
-            auth_data: Some(token.into()),
+            auth_method_name: Some(method.to_owned()),
+            auth_data: Some(data.into()),
         }),
         ..Default::default()
     }))

@@ -13,6 +13,7 @@
 //! Connections closed or refused at a limit or for a protocol error share one rate-limited warning
 //! for each port.
 
+mod audit;
 mod budget;
 mod exchange;
 mod in_flight;
@@ -25,6 +26,7 @@ pub mod tls;
 mod warnings;
 mod web_address;
 
+pub use audit::Audit;
 pub use budget::{Charge, RECEIVE_BYTES_MAX, ReceiveBudget};
 pub use exchange::{exchange, exchange_with, read_whole};
 pub use in_flight::InFlight;

@@ -8,7 +8,7 @@
 //! ```
 //! Both numbers are big-endian and are checked as soon as they have arrived.
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 /// The default maximum size of a message's metadata plus payload in bytes.
 pub const MAX_MESSAGE_SIZE_DEFAULT: usize = 5 * 1024 * 1024;
@@ -23,6 +23,17 @@ pub struct Frame {
     pub command: Bytes,
     /// The payload; empty for a command without one.
     pub payload: Bytes,
+}
+
+impl Frame {
+    /// Appends the frame as it was received.
+    pub fn encode(&self, buffer: &mut BytesMut) {
+        let Self { command, payload } = self;
+        buffer.put_u32((4 + command.len() + payload.len()) as u32);
+        buffer.put_u32(command.len() as u32);
+        buffer.put_slice(command);
+        buffer.put_slice(payload);
+    }
 }
 
 /// A malformed frame, after which the stream cannot be decoded any further.

@@ -22,7 +22,7 @@ pub use failure_details::{failure_of_status, status_of_failure};
 pub use hyper_runtime::{ClockTimer, StreamIo, TaskExecutor, stream_io};
 pub use protocol::PROTOCOL;
 pub use receiver_stream::ReceiverStream;
-pub use server::{Routes, ServerConfig, serve};
+pub use server::{CallInfo, Routes, ServerConfig, serve};
 
 /// The maximum size of a decoded message in bytes. A larger message fails its call.
 pub const MESSAGE_BYTES_MAX: usize = 32 * 1024 * 1024;

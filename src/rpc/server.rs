@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -26,7 +26,8 @@ use super::{CONNECTION_WINDOW_BYTES, FRAME_BYTES, STREAM_WINDOW_BYTES};
 use crate::connection::{Connections, OpenConnection, ReceiveBudget};
 use crate::reached;
 use crate::runtime::{
-    Accepted, ByteStream, Clock, Listener, Mutex, MutexGuard, Runtime, ShutdownSignal,
+    Accepted, ByteStream, Clock, Listener, Mutex, MutexGuard, PeerCertificate, Runtime,
+    ShutdownSignal,
 };
 
 type HttpRequest = http::Request<RequestBody>;
@@ -144,8 +145,19 @@ impl hyper::service::Service<HttpRequest> for Routes {
     }
 }
 
+/// An extension of each request.
+#[derive(Clone, Default)]
+pub struct CallInfo {
+    /// Its path is `/package.Service/Method`.
+    pub uri: http::Uri,
+    /// The client's `host:port`.
+    pub peer: Arc<str>,
+    pub certificate: Option<Arc<OnceLock<PeerCertificate>>>,
+}
+
 /// The routes of one connection.
 struct ConnectionRoutes {
+    info: CallInfo,
     routes: Routes,
     calls: Arc<Calls>,
     clock: Clock,
@@ -167,7 +179,9 @@ impl ConnectionRoutes {
         request: http::Request<ReceivedBody>,
     ) -> BoxFuture<'static, Result<HttpResponse, Infallible>> {
         let (clock, calls) = (self.clock.clone(), Arc::clone(&self.calls));
-        let request = request.map(|body| RequestBody::new(body, clock, calls));
+        let mut request = request.map(|body| RequestBody::new(body, clock, calls));
+        let info = CallInfo { uri: request.uri().clone(), ..self.info.clone() };
+        request.extensions_mut().insert(info);
         hyper::service::Service::call(&self.routes, request)
     }
 }
@@ -208,9 +222,11 @@ async fn serve_connection(
     open: Arc<OpenConnection>,
 ) -> Result<(), hyper::Error> {
     let stop = open.stop().signal();
+    let (peer, certificate) = (open.address().into(), stream.certificate());
+    let info = CallInfo { peer, certificate, ..CallInfo::default() };
     let calls = Arc::new(Calls::new(open));
     let clock = runtime.clock.clone();
-    let routes = ConnectionRoutes { routes, calls: Arc::clone(&calls), clock: clock.clone() };
+    let routes = ConnectionRoutes { info, routes, calls: Arc::clone(&calls), clock: clock.clone() };
     if let Some(parcels) = stream.parcels() {
         drop(stream);
         let link = Link::new(parcels, clock.clone());

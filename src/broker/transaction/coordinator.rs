@@ -18,7 +18,7 @@ use crate::broker::messages::{
     Publish, PublishOutcome,
 };
 use crate::broker::topic::{Producer, Topic};
-use crate::domain::{EntryAttributes, TransactionId};
+use crate::domain::{EntryAttributes, FormatLevel, TransactionId};
 use crate::reached;
 use crate::runtime::{Mutex, Runtime, Watched};
 
@@ -261,8 +261,9 @@ impl Coordinator {
         self: &Arc<Self>,
         timeout: Duration,
         owner: Option<String>,
+        level: FormatLevel,
     ) -> Result<TransactionId, TransactionError> {
-        let number = self.decide(|machine, at| machine.begin(timeout, owner, at)).await?;
+        let number = self.decide(|machine, at| machine.begin(timeout, owner, level, at)).await?;
         Ok(TransactionId::new(self.number, number))
     }
 

@@ -10,8 +10,9 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
+use super::owner_tag;
 use super::record::{Participant, Record};
-use crate::domain::{Instant, WallTime};
+use crate::domain::{FormatLevel, Instant, WallTime};
 use crate::invariant;
 
 /// The longest time-out of a transaction. Topics deliver nothing behind an open transaction.
@@ -41,6 +42,8 @@ pub enum TransactionError {
     TooMany(&'static str),
     #[error("{0}")]
     Invalid(String),
+    #[error("another role began the transaction")]
+    Foreign,
     /// This broker does not coordinate the transaction now, or cannot store anything. The client
     /// should look the coordinator up and ask again; the request may have been carried out.
     #[error("the coordinator is not ready: {0}")]
@@ -155,6 +158,7 @@ impl Machine {
         &mut self,
         timeout: Duration,
         owner: Option<String>,
+        level: FormatLevel,
         at: Moment,
     ) -> Result<u64, TransactionError> {
         if timeout.is_zero() || timeout > TIMEOUT_MAX {
@@ -168,7 +172,9 @@ impl Machine {
         if owner.is_some() && owned() >= OWNED_MAX {
             return Err(TransactionError::TooMany("the role has too many transactions"));
         }
-        let number = self.next;
+        // An older coordinator would go on counting in the tag.
+        let role = owner.as_deref().filter(|_| level >= FormatLevel::Five);
+        let number = owner_tag::next_number(self.next, role);
         let timeout = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
         let (begun_at, timeout) = (Some(at.wall.0), Some(timeout));
         self.write(Record { number, begun_at, timeout, owner, ..Record::default() }, at);

@@ -5,6 +5,7 @@ mod coordinator;
 mod coordinators;
 mod isolation;
 mod machine;
+mod owner_tag;
 mod peers;
 mod record;
 mod requests;

@@ -6,10 +6,10 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 
 use super::coordinator::{Coordinator, Participants};
-use super::coordinators;
 use super::machine::{TransactionError, TransactionView};
 use super::peers::{PeerRequest, Peers};
 use super::record::Participant;
+use super::{coordinators, owner_tag};
 use crate::access::Principal;
 use crate::broker::error::BrokerError;
 use crate::broker::ownership::Lookup;
@@ -101,7 +101,7 @@ impl Broker {
         principal: &Principal,
     ) -> Result<TransactionId, TransactionError> {
         let owner = self.gate().is_enabled().then(|| principal.role().to_owned());
-        self.coordinator(coordinator).await?.begin(timeout, owner).await
+        self.coordinator(coordinator).await?.begin(timeout, owner, self.config.formats.writes).await
     }
 
     /// Returns the topic whose broker coordinates a transaction.
@@ -129,11 +129,14 @@ impl Broker {
             return Ok(());
         }
         match self.coordinator(id.coordinator).await?.owner(id.number) {
-            Some(owner) if owner != principal.role() => {
-                Err(TransactionError::Invalid("another role began the transaction".to_owned()))
-            }
+            Some(owner) if owner != principal.role() => Err(TransactionError::Foreign),
             _ => Ok(()),
         }
+    }
+
+    /// Returns whether a principal may publish and acknowledge in a transaction of any coordinator.
+    pub fn may_use_transaction(&self, principal: &Principal, id: TransactionId) -> bool {
+        self.gate().is_superuser(principal) || owner_tag::admits(id.number, principal.role())
     }
 
     /// Adds topics and subscriptions to a transaction, before it is used there.

@@ -53,9 +53,9 @@ pub(super) struct Connection {
 
 impl Connection {
     /// Checks the URL without connecting.
-    pub(super) fn new(parts: LoginParts, url: &str) -> Result<Self, AdminError> {
+    pub(super) fn new(parts: LoginParts) -> Result<Self, AdminError> {
+        let LoginParts { address: url, runtime, token, .. } = parts;
         let url = url.trim_end_matches('/');
-        let LoginParts { runtime, token } = parts;
         let address = without_scheme(url);
         if address.contains('/') || !address.contains(':') {
             return Err(AdminError::Usage(format!("{url}: expected http://host:port")));

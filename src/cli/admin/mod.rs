@@ -13,7 +13,7 @@ mod verbs;
 use clap::{Args, Subcommand};
 use http::Method;
 
-use super::login::LoginOptions;
+use super::login::{LoginOptions, Service};
 use super::output::{OutputFormat, print_error, print_line};
 use super::{FAILED, GOOD, USAGE};
 use crate::runtime::real;
@@ -23,9 +23,9 @@ use verbs::Request;
 /// Inspect and manage a running cluster
 #[derive(Debug, Args)]
 pub(super) struct AdminCommand {
-    /// HTTP address of any node of the cluster
-    #[arg(long, env = "SEAWALL_ADMIN_URL", default_value = "http://localhost:8080", global = true)]
-    admin_url: String,
+    /// HTTP address of any node of the cluster [default: http://localhost:8080, or port 8443 with --ca]
+    #[arg(long, env = "SEAWALL_ADMIN_URL", global = true)]
+    admin_url: Option<String>,
     /// Output format
     #[arg(short = 'o', long, value_enum, default_value = "table", global = true)]
     output: OutputFormat,
@@ -64,8 +64,8 @@ enum What {
 
 pub(super) fn admin(command: &AdminCommand) -> u8 {
     let ended = real::run(|| async {
-        let parts = command.login.parts().map_err(AdminError::Usage)?;
-        let connection = Connection::new(parts, &command.admin_url)?;
+        let parts = command.login.parts(Service::Admin, command.admin_url.as_deref());
+        let connection = Connection::new(parts.map_err(AdminError::Usage)?)?;
         let format = command.output;
         match &command.what {
             What::Bookies(what) => bookies::perform(&connection, what, format).await,

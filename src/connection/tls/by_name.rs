@@ -17,6 +17,7 @@ pub(super) struct Certificates {
     /// For clients that ask for no name, or for one that no other certificate has.
     usual: Arc<CertifiedKey>,
     others: Vec<Arc<CertifiedKey>>,
+    pub(super) refuses_other_names: bool,
 }
 
 fn certified(certificate: &[u8], key: &[u8]) -> Result<Arc<CertifiedKey>, String> {
@@ -41,15 +42,21 @@ impl Certificates {
     /// Reads a certificate with its key, and other files that contain both.
     pub(super) fn read(certificate: &[u8], key: &[u8], others: &[Bytes]) -> Result<Self, String> {
         let others: Result<_, _> = others.iter().map(|file| certified(file, file)).collect();
-        Ok(Self { usual: certified(certificate, key)?, others: others? })
+        Ok(Self {
+            usual: certified(certificate, key)?,
+            others: others?,
+            refuses_other_names: false,
+        })
     }
 }
 
 impl ResolvesServerCert for Certificates {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let name = hello.server_name().and_then(|name| ServerName::try_from(name).ok());
-        let other = name.and_then(|name| self.others.iter().find(|other| is_for(other, &name)));
-        Some(Arc::clone(other.unwrap_or(&self.usual)))
+        let Some(name) = name else { return Some(Arc::clone(&self.usual)) };
+        let other = self.others.iter().find(|other| is_for(other, &name));
+        let is_served = |usual: &&Arc<_>| !self.refuses_other_names || is_for(usual, &name);
+        other.or_else(|| Some(&self.usual).filter(is_served)).cloned()
     }
 }
 

@@ -12,9 +12,7 @@ use super::stream::TlsStream;
 use super::{NodeTime, files, provider};
 use crate::runtime::{ByteStream, ListenerDriver, Network, NetworkDriver, Runtime};
 
-pub(super) fn client_builder(
-    runtime: &Runtime,
-) -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, String> {
+fn client_builder(runtime: &Runtime) -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, String> {
     let time = Arc::new(NodeTime(runtime.clock.clone()));
     let builder = ClientConfig::builder_with_details(provider(), time);
     builder.with_safe_default_protocol_versions().map_err(|error| error.to_string())
@@ -28,7 +26,7 @@ fn server_name(address: &str) -> io::Result<ServerName<'static>> {
 
 /// The client's side of TLS: the authorities that it trusts.
 #[derive(Clone, Debug)]
-pub struct TlsClient(pub(super) Arc<ClientConfig>);
+pub struct TlsClient(Arc<ClientConfig>);
 
 impl TlsClient {
     /// Returns a client that trusts the authorities in a PEM file.
@@ -36,6 +34,21 @@ impl TlsClient {
         let builder = client_builder(runtime)?;
         let authorities = files::authorities(authorities)?;
         Ok(Self(Arc::new(builder.with_root_certificates(authorities).with_no_client_auth())))
+    }
+
+    /// Returns a client that also has a certificate with its key, both in PEM format.
+    pub fn with_certificate(
+        runtime: &Runtime,
+        authorities: &[u8],
+        certificate: &[u8],
+        key: &[u8],
+    ) -> Result<Self, String> {
+        let builder =
+            client_builder(runtime)?.with_root_certificates(files::authorities(authorities)?);
+        let (chain, key) = files::identity(certificate, key)?;
+        let config =
+            builder.with_client_auth_cert(chain, key).map_err(|error| error.to_string())?;
+        Ok(Self(Arc::new(config)))
     }
 
     /// Returns a network that connects with TLS.

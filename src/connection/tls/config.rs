@@ -15,6 +15,9 @@ settings! {
         /// Files with certificates for other server names, each in PEM format and with its private key.
         /// Clients that ask for a name that one of them has get that one.
         pub more_certificates: Vec<PathBuf> = Vec::new(),
+        /// Refuse clients that ask for a server name which no certificate has. Otherwise that is left to
+        /// the clients, most of which do not compare names by default.
+        pub refuse_other_names: bool = false,
         /// File with authorities in PEM format. Clients with a certificate of one of them can log in
         /// with it; its common name is their role.
         pub client_authorities: PathBuf = PathBuf::new(),

@@ -55,7 +55,8 @@ impl ListenerDriver for Both {
     async fn accept(&self) -> io::Result<Accepted> {
         let encrypted = async {
             let mut accepted = self.encrypted.accept().await?;
-            accepted.stream = self.port.server.wrap(accepted.stream, self.port.is_http2);
+            accepted.stream =
+                self.port.server.wrap(accepted.stream, &accepted.peer, self.port.is_http2);
             Ok(accepted)
         };
         if self.turn.fetch_xor(true, Ordering::Relaxed) {

@@ -11,11 +11,11 @@ use serde::{Deserialize, Serialize};
 use tokio_rustls::TlsAcceptor;
 
 use super::by_name::Certificates;
-use super::client::{TlsClient, client_builder};
+use super::client::TlsClient;
 use super::files::{self, PemFiles};
 use super::first_byte::{FirstByte, Kind};
 use super::server::server_config;
-use super::stream::TlsStream;
+use super::stream::{Refusals, TlsStream};
 use crate::runtime::{
     Accepted, ByteStream, Listener, ListenerDriver, Network, NetworkDriver, Refreshed, Runtime,
     ShutdownSignal,
@@ -75,6 +75,7 @@ struct NodeNetwork {
     encryption: Encryption,
     /// Clients without TLS use the same ports.
     has_clients: bool,
+    refusals: Refusals,
 }
 
 /// The networks that connect nodes as configured.
@@ -101,15 +102,13 @@ pub async fn node_networks(
         let (certificate, key, authorities) = (&files[0], &files[1], &files[2]);
         let certificates = Certificates::read(certificate, key, &[])?;
         let server = server_config(&node_runtime.clock, certificates, Some((authorities, true)))?;
-        let (chain, key) = files::identity(certificate, key)?;
-        let client =
-            client_builder(&node_runtime)?.with_root_certificates(files::authorities(authorities)?);
-        let client = client.with_client_auth_cert(chain, key).map_err(|error| error.to_string())?;
-        Ok(Configs { server: Arc::new(server), client: TlsClient(Arc::new(client)) })
+        let client = TlsClient::with_certificate(&node_runtime, authorities, certificate, key)?;
+        Ok(Configs { server: Arc::new(server), client })
     };
     let configs = files::follow(runtime, paths, make, stop).await?;
     let encryption = config.encryption;
-    let nodes = NodeNetwork { plain, configs, encryption, has_clients: false };
+    let refusals = Refusals::new(runtime.clock.clone());
+    let nodes = NodeNetwork { plain, configs, encryption, refusals, has_clients: false };
     let shared = NodeNetwork { has_clients: true, ..nodes.clone() };
     let [nodes, shared] = [nodes, shared].map(|network| Network::new(Arc::new(network)));
     Ok(NodeNetworks { nodes, shared })
@@ -143,8 +142,9 @@ impl ListenerDriver for NodeListener {
     async fn accept(&self) -> io::Result<Accepted> {
         let mut accepted = self.listener.accept().await?;
         let acceptor = TlsAcceptor::from(Arc::clone(&self.network.configs.get().server));
+        let (refusals, peer) = (self.network.refusals.clone(), accepted.peer.clone());
         let encrypt = move |stream| -> ByteStream {
-            Box::pin(TlsStream::server(acceptor.accept(stream)).for_name(NODE_NAME))
+            Box::pin(TlsStream::server(acceptor.accept(stream), refusals, peer).for_name(NODE_NAME))
         };
         accepted.stream = match self.network.encryption {
             Encryption::Require if !self.network.has_clients => encrypt(accepted.stream),

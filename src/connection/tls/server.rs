@@ -11,7 +11,7 @@ use tokio_rustls::TlsAcceptor;
 use super::by_name::Certificates;
 use super::config::TlsConfig;
 use super::files::{self, PemFiles};
-use super::stream::TlsStream;
+use super::stream::{Refusals, TlsStream};
 use super::{NodeTime, provider};
 use crate::runtime::{ByteStream, Clock, Refreshed, Runtime, ShutdownSignal};
 
@@ -22,7 +22,10 @@ struct Configs {
 }
 
 /// The server's side of TLS, shared by the ports of a node.
-pub struct TlsServer(Arc<Refreshed<PemFiles<Configs>>>);
+pub struct TlsServer {
+    configs: Arc<Refreshed<PemFiles<Configs>>>,
+    refusals: Refusals,
+}
 
 impl fmt::Debug for TlsServer {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -76,25 +79,27 @@ impl TlsServer {
             let is_required = config.client_certificate_required;
             let (authorities, others) = files[2..].split_at(usize::from(has_authorities));
             let authorities = authorities.first().map(|file| (&file[..], is_required));
-            let certificates = Certificates::read(&files[0], &files[1], others)?;
+            let mut certificates = Certificates::read(&files[0], &files[1], others)?;
+            certificates.refuses_other_names = config.refuse_other_names;
             let bytes = server_config(&clock, certificates, authorities)?;
             let mut http2 = bytes.clone();
             http2.alpn_protocols = vec![b"h2".to_vec()];
             Ok(Configs { bytes: Arc::new(bytes), http2: Arc::new(http2) })
         };
-        Ok(Arc::new(Self(files::follow(runtime, paths, make, stop).await?)))
+        let configs = files::follow(runtime, paths, make, stop).await?;
+        Ok(Arc::new(Self { configs, refusals: Refusals::new(runtime.clock.clone()) }))
     }
 
     #[cfg(test)]
     pub(super) async fn look(&self) {
-        self.0.look_after(std::time::Duration::ZERO).await;
+        self.configs.look_after(std::time::Duration::ZERO).await;
     }
 
     /// Wraps a connection. The handshake takes place when the stream is first read or written.
-    pub fn wrap(&self, stream: ByteStream, is_http2: bool) -> ByteStream {
-        let configs = self.0.get();
+    pub fn wrap(&self, stream: ByteStream, peer: &str, is_http2: bool) -> ByteStream {
+        let configs = self.configs.get();
         let config = if is_http2 { &configs.http2 } else { &configs.bytes };
         let accepting = TlsAcceptor::from(Arc::clone(config)).accept(stream);
-        Box::pin(TlsStream::server(accepting))
+        Box::pin(TlsStream::server(accepting, self.refusals.clone(), peer.to_owned()))
     }
 }

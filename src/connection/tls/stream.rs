@@ -12,8 +12,22 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_rustls::{Accept, TlsStream as Established};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
+use crate::connection::Audit;
 use crate::domain::WallTime;
-use crate::runtime::{ByteStream, ByteStreamIo, PeerCertificate};
+use crate::runtime::{ByteStream, ByteStreamIo, Clock, PeerCertificate};
+
+/// The audit log of a port's handshakes.
+#[derive(Clone)]
+pub(super) struct Refusals {
+    audit: Arc<Audit>,
+    clock: Clock,
+}
+
+impl Refusals {
+    pub(super) fn new(clock: Clock) -> Self {
+        Self { audit: Arc::default(), clock }
+    }
+}
 
 enum State {
     /// The handshake, and the tasks that wait for it: one may read while another writes.
@@ -27,6 +41,8 @@ pub(super) struct TlsStream {
     certificate: Arc<OnceLock<PeerCertificate>>,
     /// The host name that the client's certificate must have.
     required: Option<&'static str>,
+    /// The log of a server, and the address of its client.
+    refusals: Option<(Refusals, String)>,
 }
 
 /// Returns the common name of a certificate and the end of its validity.
@@ -46,9 +62,14 @@ fn is_for(certificate: &CertificateDer<'_>, name: &'static str) -> bool {
 }
 
 impl TlsStream {
-    pub(super) fn server(accepting: Accept<ByteStream>) -> Self {
+    pub(super) fn server(accepting: Accept<ByteStream>, refusals: Refusals, peer: String) -> Self {
         let state = State::Shaking(Box::new(accepting), Vec::new());
-        Self { state, certificate: Arc::default(), required: None }
+        Self {
+            state,
+            certificate: Arc::default(),
+            required: None,
+            refusals: Some((refusals, peer)),
+        }
     }
 
     /// Refuses clients whose certificates do not have a host name.
@@ -58,7 +79,17 @@ impl TlsStream {
 
     pub(super) fn client(open: tokio_rustls::client::TlsStream<ByteStream>) -> Self {
         let state = State::Open(Box::new(Established::Client(open)));
-        Self { state, certificate: Arc::default(), required: None }
+        Self { state, certificate: Arc::default(), required: None, refusals: None }
+    }
+
+    /// Writes a failed handshake to the audit log, unless the client only went away, as probes do.
+    fn refused(&self, error: io::Error) -> io::Error {
+        if let Some((Refusals { audit, clock }, peer)) = &self.refusals
+            && error.kind() == io::ErrorKind::InvalidData
+        {
+            audit.write(clock.now(), ("", peer), "TLS", "", Err(&error.to_string()));
+        }
+        error
     }
 
     /// Returns the stream once the handshake is complete.
@@ -76,12 +107,15 @@ impl TlsStream {
             };
             waiting.drain(..).for_each(Waker::wake);
             self.state = State::Failed;
-            let open = shaken?;
+            let open = shaken.map_err(|error| self.refused(error))?;
             let certificates = open.get_ref().1.peer_certificates().unwrap_or_default();
             if let Some(required) = self.required
                 && !certificates.first().is_some_and(|certificate| is_for(certificate, required))
             {
-                return Poll::Ready(Err(io::Error::other("the client has no node's certificate")));
+                let reason = "the client has no node's certificate";
+                return Poll::Ready(Err(
+                    self.refused(io::Error::new(io::ErrorKind::InvalidData, reason))
+                ));
             }
             if let Some(certificate) = certificates.first().and_then(facts_of) {
                 // Empty until now.

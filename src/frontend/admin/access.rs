@@ -6,8 +6,6 @@ use std::sync::Arc;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use http::header::{AUTHORIZATION, WWW_AUTHENTICATE};
 use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode};
@@ -18,7 +16,7 @@ use super::console;
 use super::paths;
 use super::refusal::Refusal;
 use super::websocket;
-use crate::access::{Credentials, Denied, LoginError, Principal, Right};
+use crate::access::{Authorization, Credentials, Denied, LoginError, Principal, Right};
 
 /// Answers requests without valid credentials with 401 and those without the right with 403.
 pub(super) async fn check(
@@ -76,29 +74,12 @@ async fn log_in(
     parts: &Parts,
     reached: &Reached,
 ) -> Result<Principal, LoginError> {
-    let header = parts.headers.get(AUTHORIZATION).map(|value| value.to_str());
-    let header = header.transpose().map_err(|error| LoginError(error.to_string()))?;
-    let password;
-    let certificate = reached.certificate.as_ref().and_then(|place| place.get());
+    let header =
+        parts.headers.get(AUTHORIZATION).map(|value| Authorization::parse(value.as_bytes()));
     let token = console::token_of(&parts.headers).or_else(|| websocket::token_of(&reached.uri));
-    let credentials = match header.and_then(|header| header.split_once(' ')) {
-        Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => {
-            Credentials::Token(token.trim())
-        }
-        Some((scheme, encoded)) if scheme.eq_ignore_ascii_case("basic") => {
-            let unreadable = || LoginError("an unreadable password".to_owned());
-            let decoded = BASE64.decode(encoded.trim()).map_err(|_| unreadable())?;
-            password = String::from_utf8(decoded).map_err(|_| unreadable())?;
-            Credentials::password(&password)?
-        }
-        Some((scheme, _)) => return Err(LoginError(format!("unknown scheme {scheme}"))),
-        None if header.is_some() => return Err(LoginError("a malformed header".to_owned())),
-        None => match (token, certificate) {
-            (Some(token), _) => Credentials::Token(token),
-            (None, Some(certificate)) => Credentials::Certificate(certificate),
-            (None, None) => Credentials::Nothing,
-        },
-    };
+    let sent = header.transpose()?.or_else(|| Some(Authorization::Bearer(token?.to_owned())));
+    let certificate = reached.certificate.as_ref().and_then(|place| place.get());
+    let credentials = Credentials::of_request(sent.as_ref(), certificate)?;
     let principal = state.config.gate.log_in(credentials, &state.runtime.clock).await?;
     let path = reached.uri.path_and_query().map_or("/", |path| path.as_str());
     match principal.purpose() {

@@ -5,14 +5,18 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use axum::extract::FromRequestParts;
+use bytes::Bytes;
+use http::Method;
+use http::header::HOST;
 use http::request::Parts;
+use http::uri::Authority;
 
 use super::cluster::broker_id;
 use super::connection::Reached;
 use super::pass_on::PassedOn;
 use super::paths::Query;
 use super::refusal::Refusal;
-use super::{AdminState, AdvertisedAddresses};
+use super::{AdminState, AdvertisedAddresses, peer};
 use crate::broker::{BrokerAddresses, Lookup};
 use crate::domain::TopicName;
 
@@ -22,6 +26,8 @@ pub(crate) struct RequestTarget {
     query: String,
     authoritative: bool,
     local: Option<Arc<str>>,
+    /// The host that the client has asked for.
+    host: Option<Authority>,
     /// The request came over TLS.
     is_encrypted: bool,
 }
@@ -41,6 +47,7 @@ impl<S: Send + Sync> FromRequestParts<S> for RequestTarget {
             query: rest.join("&"),
             authoritative: flags.iter().any(|flag| flag.ends_with("=true")),
             local: reached.map(|reached| Arc::clone(&reached.local)),
+            host: parts.headers.get(HOST).and_then(|host| host.as_bytes().try_into().ok()),
             // This node follows the redirection itself, without TLS.
             is_encrypted: reached.is_some_and(|reached| reached.certificate.is_some())
                 && parts.extensions.get::<PassedOn>().is_none(),
@@ -87,46 +94,49 @@ impl RequestTarget {
         Err(self.at(&found.ok_or_else(missing)?.addresses, false))
     }
 
-    /// Returns the broker of a topic, or a redirection to the broker that should take it.
+    /// Returns the broker of a topic, or a redirection to the broker that should take it. With tunnels
+    /// its Pulsar URLs lead to the host that the client has reached, which relays its commands.
     pub(crate) async fn locate(
         &self,
         state: &Arc<AdminState>,
         name: &TopicName,
     ) -> Result<BrokerAddresses, Refusal> {
-        match state.broker()?.locate(name, self.authoritative).await? {
-            Lookup::Local => Ok(self.own(state.addresses()?)),
-            Lookup::Remote(owner) => Ok(owner),
-            Lookup::Redirect(candidate) => Err(self.at(&candidate, true)),
-        }
-    }
-
-    /// Returns this broker's addresses as this client should see them.
-    fn own(&self, addresses: &AdvertisedAddresses) -> BrokerAddresses {
-        let AdvertisedAddresses { pulsar, http, pulsar_tls, http_tls, .. } = addresses;
-        let host = self.local.as_ref().and_then(|local| local.rsplit_once(':'));
-        match host.filter(|_| addresses.is_guess) {
-            // No HTTP response contains the other ports.
-            None => BrokerAddresses {
-                pulsar: pulsar.clone(),
-                http: http.clone(),
-                pulsar_tls: pulsar_tls.clone(),
-                http_tls: http_tls.clone(),
-                ..BrokerAddresses::default()
-            },
-            Some((host, _)) => {
-                let at_host = |url: &String| {
-                    let (scheme, _) = url.split_once("://").unwrap_or_default();
-                    let port = url.rsplit(':').next().unwrap_or_default();
-                    format!("{scheme}://{host}:{port}")
-                };
-                BrokerAddresses {
-                    pulsar: at_host(pulsar),
-                    http: at_host(http),
-                    pulsar_tls: pulsar_tls.as_ref().map(at_host),
-                    http_tls: http_tls.as_ref().map(at_host),
-                    ..BrokerAddresses::default()
-                }
+        let own = state.addresses()?;
+        let relay = self.host.as_ref().filter(|_| state.config.tunnel);
+        let owner = match state.broker()?.locate(name, self.authoritative).await? {
+            Lookup::Local => {
+                let local = self.local.as_ref().filter(|_| own.is_guess);
+                at_host(own, local.and_then(|local| Some(local.rsplit_once(':')?.0)))
             }
-        }
+            Lookup::Remote(owner) => owner,
+            Lookup::Redirect(candidate) if relay.is_some() && !self.authoritative => {
+                let path = format!("{}?authoritative=true", self.path);
+                peer::ask(state, Method::GET, &candidate.http, &path, Bytes::new()).await?;
+                candidate
+            }
+            Lookup::Redirect(candidate) => return Err(self.at(&candidate, true)),
+        };
+        let Some(relay) = relay else { return Ok(owner) };
+        let BrokerAddresses { pulsar, pulsar_tls, .. } = at_host(own, Some(relay.host()));
+        Ok(BrokerAddresses { pulsar, pulsar_tls, ..owner })
+    }
+}
+
+/// Returns this broker's addresses, with another host if there is one.
+fn at_host(addresses: &AdvertisedAddresses, host: Option<&str>) -> BrokerAddresses {
+    let AdvertisedAddresses { pulsar, http, pulsar_tls, http_tls, .. } = addresses;
+    let changed = |url: &String| {
+        let Some(host) = host else { return url.clone() };
+        let (scheme, _) = url.split_once("://").unwrap_or_default();
+        let port = url.rsplit(':').next().unwrap_or_default();
+        format!("{scheme}://{host}:{port}")
+    };
+    // No HTTP response contains the other ports.
+    BrokerAddresses {
+        pulsar: changed(pulsar),
+        http: changed(http),
+        pulsar_tls: pulsar_tls.as_ref().map(changed),
+        http_tls: http_tls.as_ref().map(changed),
+        ..BrokerAddresses::default()
     }
 }

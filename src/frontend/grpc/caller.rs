@@ -1,74 +1,111 @@
-//! The client behind a call: its credentials are in the metadata `authorization`, as `Bearer <token>`.
+//! The client behind a call, and the right that each method needs. Credentials are the metadata
+//! `authorization`, as in HTTP, or the client's certificate.
 
-use tonic::Code;
-use tonic::metadata::MetadataMap;
+use tonic::{Code, Request};
 
 use super::refusal::Refusal;
-use crate::access::{Credentials, Denied, LoginError, Principal, Resource, Right};
+use crate::access::{Authorization, Credentials, Denied, LoginError, Principal, Resource, Right};
 use crate::broker::Broker;
+use crate::rpc::CallInfo;
 use crate::rpc::generated::public::Reason;
 use crate::runtime::Clock;
 
-fn credentials(token: Option<&str>) -> Credentials<'_> {
-    token.map_or(Credentials::Nothing, Credentials::Token)
+/// Returns the right that a method needs for its stream.
+fn right_of(path: &str) -> Right {
+    match path.strip_prefix("/seawall.v1.Streams/") {
+        Some("DescribeStream") => Right::Use,
+        Some("CreateStream" | "Append" | "FenceStream") => Right::Produce,
+        Some("ReadStream") => Right::Consume,
+        Some("TrimStream") => Right::Administer,
+        // Ledgers belong to no tenant.
+        _ => Right::Operate,
+    }
 }
 
 /// A client that has logged in, and the broker it asks.
 #[derive(Clone)]
 pub(super) struct Caller {
     pub(super) broker: Broker,
-    principal: Principal,
-    token: Option<String>,
-    /// The gate's generation when the token was checked.
+    pub(super) principal: Principal,
+    call: CallInfo,
+    header: Option<Authorization>,
+    /// The gate's generation when the credentials were checked.
     generation: u64,
     clock: Clock,
 }
 
 impl Caller {
-    pub(super) async fn of(
+    /// Logs the client of a call in.
+    pub(super) async fn of<T>(
         broker: &Broker,
         clock: &Clock,
-        metadata: &MetadataMap,
+        request: &Request<T>,
     ) -> Result<Self, Refusal> {
-        let header = metadata.get("authorization").and_then(|value| value.to_str().ok());
-        let token = header.and_then(|header| header.split_once(' '));
-        let token = token.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
-        let token = token.map(|(_, token)| token.trim().to_owned());
-        let generation = broker.gate().generation();
-        let principal = broker.gate().log_in(credentials(token.as_deref()), clock).await;
-        let principal = principal.and_then(|principal| match principal.purpose() {
-            None => Ok(principal),
-            Some(_) => Err(LoginError("a node's token for another purpose".to_owned())),
-        });
-        let principal = principal.map_err(|LoginError(reason)| {
-            let denied = Denied(reason);
-            broker.gate().audit(clock.now(), ("", ""), "gRPC", "", Err(&denied));
-            let message = "a valid token is required";
-            Refusal::new(Code::Unauthenticated, Reason::NotPermitted, message).rejected()
-        })?;
-        let (broker, clock) = (broker.clone(), clock.clone());
-        Ok(Self { broker, principal, token, generation, clock })
+        let header = request.metadata().get("authorization").filter(|_| broker.gate().is_enabled());
+        let header = header.map(|value| Authorization::parse(value.as_bytes())).transpose();
+        let mut caller = Self {
+            broker: broker.clone(),
+            principal: Principal::nobody(),
+            call: request.extensions().get::<CallInfo>().cloned().unwrap_or_default(),
+            header: None,
+            generation: broker.gate().generation(),
+            clock: clock.clone(),
+        };
+        caller.header = header.map_err(|error| caller.logged_out(error))?;
+        caller.principal = caller.log_in().await.map_err(|error| caller.logged_out(error))?;
+        Ok(caller)
     }
 
-    /// Fails if the client may not perform an operation.
-    pub(super) fn authorize(&self, right: Right, resource: &Resource) -> Result<(), Refusal> {
-        let is_expired = self.principal.expires.is_some_and(|expires| expires <= self.clock.wall());
-        let is_revoked = || {
-            let (gate, now) = (self.broker.gate(), self.clock.wall());
-            self.generation != gate.generation()
-                && gate.authenticate(credentials(self.token.as_deref()), now).is_err()
-        };
-        if is_expired || is_revoked() {
-            let message = "the token is not valid any more";
-            let refusal = Refusal::new(Code::Unauthenticated, Reason::NotPermitted, message);
-            return Err(refusal.rejected());
+    fn credentials(&self) -> Result<Credentials<'_>, LoginError> {
+        let certificate = self.call.certificate.as_ref().and_then(|place| place.get());
+        Credentials::of_request(self.header.as_ref(), certificate)
+    }
+
+    async fn log_in(&self) -> Result<Principal, LoginError> {
+        let principal = self.broker.gate().log_in(self.credentials()?, &self.clock).await?;
+        match principal.purpose() {
+            None => Ok(principal),
+            Some(_) => Err(LoginError("a node's token for another purpose".to_owned())),
         }
+    }
+
+    /// Fails if the credentials have expired or were revoked since the call began.
+    fn check_login(&self) -> Result<(), LoginError> {
+        let (gate, now) = (self.broker.gate(), self.clock.wall());
+        if self.principal.expires.is_some_and(|expires| expires <= now) {
+            return Err(LoginError("the credentials have expired".to_owned()));
+        }
+        if self.generation != gate.generation() {
+            gate.authenticate_again(&self.principal, self.credentials()?, now)?;
+        }
+        Ok(())
+    }
+
+    /// Fails if the client may not call its method for a resource.
+    pub(super) fn authorize(&self, resource: &Resource) -> Result<(), Refusal> {
+        self.check_login().map_err(|error| self.logged_out(error))?;
+        let right = right_of(self.call.uri.path());
         self.broker.authorize(&self.principal, right, resource).map_err(|denied| {
-            let who = (self.principal.role(), "");
-            let (gate, now) = (self.broker.gate(), self.clock.now());
-            gate.audit(now, who, "gRPC", &resource.to_string(), Err(&denied));
+            self.audit(&resource.to_string(), &denied);
             let message = denied.to_string();
             Refusal::new(Code::PermissionDenied, Reason::NotPermitted, message).rejected()
         })
+    }
+
+    fn logged_out(&self, LoginError(reason): LoginError) -> Refusal {
+        self.audit("", &Denied(reason));
+        let message = "valid credentials are required";
+        Refusal::new(Code::Unauthenticated, Reason::NotPermitted, message).rejected()
+    }
+
+    fn audit(&self, resource: &str, denied: &Denied) {
+        let who = (self.principal.role(), &*self.call.peer);
+        self.broker.gate().audit(
+            self.clock.now(),
+            who,
+            self.call.uri.path(),
+            resource,
+            Err(denied),
+        );
     }
 }

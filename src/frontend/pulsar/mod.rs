@@ -6,6 +6,7 @@ mod config;
 mod connection;
 mod error_map;
 mod listener;
+mod relay;
 mod tunnel;
 
 pub use config::PulsarConfig;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use tokio::io::{AsyncWriteExt, ReadHalf, WriteHalf};
+use tokio::io::{AsyncWrite, AsyncWriteExt, ReadHalf, WriteHalf};
 
 use super::connection::{Connection, ConnectionEnd};
 use crate::access::Denied;
@@ -16,7 +16,7 @@ use crate::reached;
 use crate::runtime::ByteStream;
 
 /// The deadline for finding the broker and connecting to it.
-const OPEN_LIMIT: Duration = Duration::from_secs(10);
+pub(super) const OPEN_LIMIT: Duration = Duration::from_secs(10);
 /// The maximum length of a broker's address in the logs, in characters.
 const ADDRESS_MAX: usize = 256;
 /// A receive buffer is replaced by a small one after a read of less than this. Most tunnels are idle.
@@ -57,17 +57,7 @@ impl Tunnel {
                 connection.audit_refusal("Connect", &target, &Denied(reason.to_owned()));
                 return Err(format!("{target}: {reason}"));
             };
-            let described = connection.describe(&mut command);
-            described.ok_or_else(|| "the broker is starting".to_owned())?;
-            let network = connection.config.brokers.as_ref();
-            let network = network.unwrap_or(&connection.runtime.network);
-            let address = found.addresses.pulsar.trim_start_matches("pulsar://");
-            let mut stream = network.connect(address).await.map_err(|error| text(&error))?;
-            let mut frame = BytesMut::new();
-            encode_command(&Command::Connect(command), &mut frame);
-            stream.write_all(&frame).await.map_err(|error| text(&error))?;
-            stream.flush().await.map_err(|error| text(&error))?;
-            Ok(Some(Self(stream)))
+            Ok(Some(Self(connect(connection, &found.addresses.pulsar, command).await?)))
         };
         let opened = connection.runtime.clock.timeout(OPEN_LIMIT, opening).await;
         opened.unwrap_or_else(|late| Err(text(&late)))
@@ -94,6 +84,36 @@ impl Tunnel {
     }
 }
 
+/// Connects to the broker with this URL, and passes the client's CONNECT on.
+pub(super) async fn connect(
+    connection: &Connection,
+    url: &str,
+    mut command: proto::CommandConnect,
+) -> Result<ByteStream, String> {
+    connection.describe(&mut command).ok_or_else(|| "the broker is starting".to_owned())?;
+    let network = connection.config.brokers.as_ref().unwrap_or(&connection.runtime.network);
+    let connected = network.connect(url.trim_start_matches("pulsar://")).await;
+    let mut stream = connected.map_err(|error| error.to_string())?;
+    let mut frame = BytesMut::new();
+    encode_command(&Command::Connect(command), &mut frame);
+    write(connection, &mut stream, &frame).await.map_err(|error| error.to_string())?;
+    Ok(stream)
+}
+
+/// Writes to another broker. Fails if that does not read in time.
+pub(super) async fn write(
+    connection: &Connection,
+    broker: &mut (impl AsyncWrite + Unpin),
+    bytes: &[u8],
+) -> io::Result<()> {
+    let writing = async {
+        broker.write_all(bytes).await?;
+        broker.flush().await
+    };
+    let limit = connection.config.write_limit;
+    connection.runtime.clock.timeout(limit, writing).await.map_err(io::Error::other)?
+}
+
 async fn from_client(
     connection: &Connection,
     (client, buffer): (&mut ReadHalf<ByteStream>, &mut ReceiveBuffer),
@@ -103,12 +123,7 @@ async fn from_client(
         // The first bytes may have arrived with CONNECT.
         let bytes = taken(buffer);
         if !bytes.is_empty() {
-            let writing = async {
-                broker.write_all(&bytes).await?;
-                broker.flush().await
-            };
-            let limit = connection.config.write_limit;
-            connection.runtime.clock.timeout(limit, writing).await.map_err(io::Error::other)??;
+            write(connection, &mut broker, &bytes).await?;
         }
         if buffer.read(client, 0).await? == 0 {
             // The other broker notices the end of the stream whether this succeeds or not.

@@ -3,14 +3,13 @@
 mod read;
 mod write;
 
-use tonic::metadata::MetadataMap;
 use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::GrpcConfig;
 use super::caller::Caller;
 use super::limits::Sessions;
 use super::refusal::Refusal;
-use crate::access::{Resource, Right};
+use crate::access::Resource;
 use crate::broker::Broker;
 use crate::domain::LedgerId;
 use crate::ledger::{LedgerClient, LedgerRecord, LedgerState};
@@ -61,7 +60,7 @@ fn guarded<T: Send + 'static>(
     answers: BoxStream<'static, Result<T, Status>>,
 ) -> BoxStream<'static, Result<T, Status>> {
     let check = move |answer| {
-        caller.authorize(Right::Operate, &Resource::Cluster)?;
+        caller.authorize(&Resource::Cluster)?;
         answer
     };
     answers.map(check).boxed()
@@ -81,9 +80,9 @@ impl LedgersService {
     }
 
     /// Fails unless the client is a superuser: ledgers belong to no tenant.
-    async fn admit(&self, metadata: &MetadataMap) -> Result<Caller, Refusal> {
-        let caller = Caller::of(&self.broker, &self.runtime.clock, metadata).await?;
-        caller.authorize(Right::Operate, &Resource::Cluster)?;
+    async fn admit<T>(&self, request: &Request<T>) -> Result<Caller, Refusal> {
+        let caller = Caller::of(&self.broker, &self.runtime.clock, request).await?;
+        caller.authorize(&Resource::Cluster)?;
         Ok(caller)
     }
 
@@ -124,7 +123,7 @@ impl ledgers_server::Ledgers for LedgersService {
         &self,
         request: Request<Streaming<wire::WriteRequest>>,
     ) -> Result<Response<Self::WriteStream>, Status> {
-        let caller = self.admit(request.metadata()).await?;
+        let caller = self.admit(&request).await?;
         let permit = self.sessions.enter()?;
         let answers =
             write::session(self.ledgers.clone(), self.config.clone(), request.into_inner(), permit);
@@ -135,7 +134,7 @@ impl ledgers_server::Ledgers for LedgersService {
         &self,
         request: Request<wire::ReadLedgerRequest>,
     ) -> Result<Response<Self::ReadLedgerStream>, Status> {
-        let caller = self.admit(request.metadata()).await?;
+        let caller = self.admit(&request).await?;
         let permit = self.sessions.enter()?;
         let request = request.into_inner();
         let record = self.record(request.ledger).await?;
@@ -149,7 +148,7 @@ impl ledgers_server::Ledgers for LedgersService {
         &self,
         request: Request<wire::DescribeLedgerRequest>,
     ) -> Result<Response<wire::LedgerFacts>, Status> {
-        self.admit(request.metadata()).await?;
+        self.admit(&request).await?;
         self.config.limited(&self.runtime.clock, self.describe(request.into_inner().ledger)).await
     }
 
@@ -157,7 +156,7 @@ impl ledgers_server::Ledgers for LedgersService {
         &self,
         request: Request<wire::RecoverRequest>,
     ) -> Result<Response<wire::LedgerFacts>, Status> {
-        self.admit(request.metadata()).await?;
+        self.admit(&request).await?;
         let recovering = async {
             let record = self.record(request.into_inner().ledger).await?;
             let closed = self.ledgers.recover(record.ledger).await?;
@@ -175,7 +174,7 @@ impl ledgers_server::Ledgers for LedgersService {
         &self,
         request: Request<wire::DeleteLedgerRequest>,
     ) -> Result<Response<wire::DeleteLedgerAnswer>, Status> {
-        self.admit(request.metadata()).await?;
+        self.admit(&request).await?;
         let deleting = async {
             if let Some(record) = self.find(request.into_inner().ledger).await? {
                 self.ledgers.delete(record.ledger).await?;

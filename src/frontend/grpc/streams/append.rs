@@ -9,7 +9,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tonic::{Code, Status, Streaming};
 
 use super::{facts, owner, raise_token, record};
-use crate::access::{Resource, Right};
+use crate::access::Resource;
 use crate::broker::{
     AppendSession, AppendTerms, CloseReason, ConnectionInfo, Producer, ProducerOptions,
     ProducerSink, Publish, PublishError, PublishOutcome,
@@ -107,7 +107,7 @@ impl Writer for StreamAppend {
         let Some(append_request::Item::Open(open)) = first.and_then(|request| request.item) else {
             return Err(Refusal::invalid("the first request of an append is `open`"));
         };
-        let topic = owner::topic(&self.caller, Right::Produce, open.stream.as_ref(), true).await?;
+        let topic = owner::topic(&self.caller, open.stream.as_ref(), true).await?;
         topic.log()?.make_stream().await.map_err(|error| Refusal::from(error).rejected())?;
         let stream = match open.token {
             Some(token) => raise_token(&topic, token).await.map_err(Refusal::rejected)?,
@@ -179,7 +179,7 @@ impl StreamAppend {
     /// Checks a record, and that the client may still produce.
     fn check(&self, record: &wire::NewRecord) -> Result<(), Refusal> {
         if let Some(topic) = &self.topic {
-            self.caller.authorize(Right::Produce, &topic.resource)?;
+            self.caller.authorize(&topic.resource)?;
         }
         record::check(record, self.record_bytes_max)
     }

@@ -7,14 +7,13 @@ mod record;
 
 use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
-use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::GrpcConfig;
 use super::caller::Caller;
 use super::limits::Sessions;
 use super::refusal::Refusal;
-use crate::access::{Resource, Right};
+use crate::access::Resource;
 use crate::broker::{Broker, StreamInfo, Topic};
 use crate::rpc::generated::public::{self as wire, streams_server};
 use crate::runtime::Runtime;
@@ -45,10 +44,6 @@ impl StreamsService {
         streams_server::StreamsServer::new(Self { runtime, broker, sessions, config })
             .max_decoding_message_size(bytes_max)
     }
-
-    async fn caller(&self, metadata: &MetadataMap) -> Result<Caller, Refusal> {
-        Caller::of(&self.broker, &self.runtime.clock, metadata).await
-    }
 }
 
 #[tonic::async_trait]
@@ -60,10 +55,10 @@ impl streams_server::Streams for StreamsService {
         &self,
         request: Request<wire::CreateStreamRequest>,
     ) -> Result<Response<wire::StreamFacts>, Status> {
-        let caller = self.caller(request.metadata()).await?;
+        let caller = Caller::of(&self.broker, &self.runtime.clock, &request).await?;
         let stream = request.into_inner().stream;
         let creating = async {
-            let topic = owner::topic(&caller, Right::Produce, stream.as_ref(), true).await?;
+            let topic = owner::topic(&caller, stream.as_ref(), true).await?;
             topic.log()?.make_stream().await?;
             Ok(facts(topic.log()?.info()))
         };
@@ -74,10 +69,10 @@ impl streams_server::Streams for StreamsService {
         &self,
         request: Request<wire::DescribeStreamRequest>,
     ) -> Result<Response<wire::StreamFacts>, Status> {
-        let caller = self.caller(request.metadata()).await?;
+        let caller = Caller::of(&self.broker, &self.runtime.clock, &request).await?;
         let stream = request.into_inner().stream;
         let describing = async {
-            let topic = owner::topic(&caller, Right::Use, stream.as_ref(), false).await?;
+            let topic = owner::topic(&caller, stream.as_ref(), false).await?;
             Ok(facts(topic.log()?.info()))
         };
         self.config.limited(&self.runtime.clock, describing).await
@@ -87,7 +82,7 @@ impl streams_server::Streams for StreamsService {
         &self,
         request: Request<Streaming<wire::AppendRequest>>,
     ) -> Result<Response<Self::AppendStream>, Status> {
-        let caller = self.caller(request.metadata()).await?;
+        let caller = Caller::of(&self.broker, &self.runtime.clock, &request).await?;
         let permit = self.sessions.enter()?;
         Ok(Response::new(append::answers(
             self.runtime.clock.clone(),
@@ -102,15 +97,15 @@ impl streams_server::Streams for StreamsService {
         &self,
         request: Request<wire::ReadStreamRequest>,
     ) -> Result<Response<Self::ReadStreamStream>, Status> {
-        let caller = self.caller(request.metadata()).await?;
+        let caller = Caller::of(&self.broker, &self.runtime.clock, &request).await?;
         let permit = self.sessions.enter()?;
         let request = request.into_inner();
-        let topic = owner::topic(&caller, Right::Consume, request.stream.as_ref(), false).await?;
+        let topic = owner::topic(&caller, request.stream.as_ref(), false).await?;
         let resource = Resource::Topic(topic.name().clone());
         let session = read::ReadSession::begin(topic, &request, &self.config, permit).await?;
         // A read may go on for days, and the right to it may end.
         let check = move |answer| {
-            caller.authorize(Right::Consume, &resource)?;
+            caller.authorize(&resource)?;
             answer
         };
         Ok(Response::new(session.answers().map(check).boxed()))
@@ -120,10 +115,10 @@ impl streams_server::Streams for StreamsService {
         &self,
         request: Request<wire::FenceStreamRequest>,
     ) -> Result<Response<wire::StreamFacts>, Status> {
-        let caller = self.caller(request.metadata()).await?;
+        let caller = Caller::of(&self.broker, &self.runtime.clock, &request).await?;
         let wire::FenceStreamRequest { stream, token } = request.into_inner();
         let fencing = async {
-            let topic = owner::topic(&caller, Right::Produce, stream.as_ref(), false).await?;
+            let topic = owner::topic(&caller, stream.as_ref(), false).await?;
             raise_token(&topic, token).await
         };
         self.config.limited(&self.runtime.clock, fencing).await
@@ -133,10 +128,10 @@ impl streams_server::Streams for StreamsService {
         &self,
         request: Request<wire::TrimStreamRequest>,
     ) -> Result<Response<wire::StreamFacts>, Status> {
-        let caller = self.caller(request.metadata()).await?;
+        let caller = Caller::of(&self.broker, &self.runtime.clock, &request).await?;
         let wire::TrimStreamRequest { stream, first_number } = request.into_inner();
         let trimming = async {
-            let topic = owner::topic(&caller, Right::Administer, stream.as_ref(), false).await?;
+            let topic = owner::topic(&caller, stream.as_ref(), false).await?;
             topic.log()?.trim_below(first_number).await?;
             Ok(facts(topic.log()?.info()))
         };

@@ -14,7 +14,6 @@ use crate::rpc::generated::public::{Reason, StreamName};
 /// topic is created. Fails if the client does not have the right.
 pub(super) async fn topic(
     caller: &Caller,
-    right: Right,
     stream: Option<&StreamName>,
     create: bool,
 ) -> Result<Topic, Refusal> {
@@ -26,11 +25,12 @@ pub(super) async fn topic(
         return Err(Refusal::invalid("a stream is a persistent topic"));
     }
     let resource = Resource::Topic(name.clone());
-    caller.authorize(right, &resource)?;
+    caller.authorize(&resource)?;
     match broker.locate(&name, stream.authoritative).await? {
         Lookup::Local => {
             // Administrators create a stream explicitly, others on first use, which policies may forbid.
-            let is_explicit = create && caller.authorize(Right::Administer, &resource).is_ok();
+            let is_explicit =
+                create && broker.authorize(&caller.principal, Right::Administer, &resource).is_ok();
             if is_explicit {
                 match broker.create_topic(&name).await {
                     Ok(()) | Err(BrokerError::TopicExists(_)) => {}

@@ -144,7 +144,11 @@ pub(super) async fn admit(connection: &Arc<Connection>, command: &Command) -> bo
 }
 
 /// Answers a command with an error in the form that its clients expect.
-fn refuse(connection: &Connection, command: &Command, (code, reason): (ServerError, String)) {
+pub(super) fn refuse(
+    connection: &Connection,
+    command: &Command,
+    (code, reason): (ServerError, String),
+) {
     let request_id = match command {
         Command::Lookup(command) => {
             return connection.answer(&topics::lookup_failed(command.request_id, code, reason));

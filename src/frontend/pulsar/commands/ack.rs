@@ -18,6 +18,10 @@ pub(super) async fn handle(
 ) -> Result<(), ConnectionEnd> {
     let (consumer_id, receipt) = (command.consumer_id, command.request_id);
     let transaction = transactions::id(command.txnid_most_bits, command.txnid_least_bits);
+    if let Err(refusal) = transactions::authorize_use(connection, "Ack", transaction) {
+        respond(connection, consumer_id, receipt, Some(refusal));
+        return Ok(());
+    }
     let request = match request(&command) {
         Ok(request) => request,
         Err((error, reason)) => {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::access::LoginError;
 use crate::frontend::pulsar::connection::{Connection, ConnectionEnd, Sent};
+use crate::frontend::pulsar::relay::Relays;
 use crate::frontend::pulsar::tunnel::Tunnel;
 use crate::pulsar_protocol::{Command, proto};
 
@@ -12,12 +13,26 @@ const PROTOCOL_VERSION: i32 = 20;
 /// The maximum length of a client's version string kept for statistics, in characters.
 const CLIENT_VERSION_MAX: usize = 256;
 
-/// CONNECT: logs the client in. Returns a tunnel if the client wants to be connected to another broker, which
-/// then answers.
+/// The answer to a failed login. The reason would help to guess credentials, so it stays in the log.
+const NOT_LOGGED_IN: &str = "Unable to authenticate";
+/// The beginning of the versions of the C++ client, and of those for Python and Node.js built on it.
+const CPP_CLIENT: &str = "Pulsar-CPP";
+
+/// The use of a connection after CONNECT.
+pub(in crate::frontend::pulsar) enum Handshake {
+    /// This broker serves the client, with relays if it may ask for topics of other brokers.
+    Served(Option<Box<Relays>>),
+    /// Another broker answers the client.
+    Tunnel(Tunnel),
+    /// The login failed. The connection ends after [`refuse_request`] has answered the next command.
+    Refused(ConnectionEnd),
+}
+
+/// CONNECT: logs the client in.
 pub(in crate::frontend::pulsar) async fn handle(
     connection: &Arc<Connection>,
     command: proto::CommandConnect,
-) -> Result<Option<Tunnel>, ConnectionEnd> {
+) -> Result<Handshake, ConnectionEnd> {
     let protocol_version = command.protocol_version().clamp(0, PROTOCOL_VERSION);
     let version = command.client_version.chars().take(CLIENT_VERSION_MAX).collect();
     connection.set_client_version(version);
@@ -36,22 +51,39 @@ pub(in crate::frontend::pulsar) async fn handle(
         Some(_) => Err(LoginError("proxies that speak for their clients are not supported".into())),
     };
     if let Err(error) = logged_in {
-        // The reason helps whoever guesses credentials, so it stays in the log.
-        let reason = "Unable to authenticate".to_owned();
+        let end = ConnectionEnd::LoggedOut(error.to_string());
+        // This client takes any other answer for a network error, and repeats until its time is over.
+        if command.client_version.starts_with(CPP_CLIENT) {
+            connection.answer(&connected(connection, protocol_version));
+            return Ok(Handshake::Refused(end));
+        }
+        let reason = NOT_LOGGED_IN.to_owned();
         connection.outbox.error(u64::MAX, proto::ServerError::AuthenticationError, reason);
-        return Err(ConnectionEnd::LoggedOut(error.to_string()));
+        return Err(end);
     }
+    let relays = Relays::new(connection, &command).map(Box::new);
     match Tunnel::open(connection, command).await {
         Ok(None) => {}
-        Ok(Some(tunnel)) => return Ok(Some(tunnel)),
+        Ok(Some(tunnel)) => return Ok(Handshake::Tunnel(tunnel)),
         Err(reason) => {
             let code = proto::ServerError::ServiceNotReady;
             connection.outbox.error(u64::MAX, code, reason.clone());
             return Err(ConnectionEnd::NoTunnel(reason));
         }
     }
+    connection.answer(&connected(connection, protocol_version));
+    Ok(Handshake::Served(relays))
+}
+
+/// Answers the first request of a client whose login failed.
+pub(in crate::frontend::pulsar) fn refuse_request(connection: &Connection, command: &Command) {
+    let refusal = (proto::ServerError::AuthenticationError, NOT_LOGGED_IN.to_owned());
+    super::access::refuse(connection, command, refusal);
+}
+
+fn connected(connection: &Connection, protocol_version: i32) -> Command {
     let max = i32::try_from(connection.config.message_bytes_max).unwrap_or(i32::MAX);
-    connection.answer(&Command::Connected(proto::CommandConnected {
+    Command::Connected(proto::CommandConnected {
         server_version: concat!("Seawall-", env!("CARGO_PKG_VERSION")).to_owned(),
         protocol_version: Some(protocol_version),
         max_message_size: Some(max),
@@ -60,8 +92,7 @@ pub(in crate::frontend::pulsar) async fn handle(
             supports_get_partitioned_metadata_without_auto_creation: Some(true),
             ..Default::default()
         }),
-    }));
-    Ok(None)
+    })
 }
 
 /// AUTH_RESPONSE: fresh credentials, after the broker asked for them.

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use super::connection::{Connection, ConnectionEnd, PublishBatches};
 use crate::pulsar_protocol::{Command, proto};
 
-pub(super) use connect::handle as connect;
+pub(super) use connect::{Handshake, handle as connect, refuse_request};
 pub(super) use send::handle as send;
 
 /// Calls the handler of a command other than CONNECT and SEND. An error ends the connection.

@@ -31,9 +31,7 @@ pub(in crate::frontend::pulsar) fn handle(
     };
     let numbers = (command.sequence_id, command.highest_sequence_id);
     match inspect(connection, command, payload) {
-        Ok(mut facts) => {
-            facts.attributes.transaction =
-                transactions::id(command.txnid_most_bits, command.txnid_least_bits);
+        Ok(facts) => {
             let tracer = connection.config.tracer.as_ref();
             let trace = tracer
                 .and_then(|tracer| PublishTrace::begin(tracer, open.producer.topic(), &facts));
@@ -75,8 +73,13 @@ fn inspect(
         let reason = "the highest sequence id is below the first".to_owned();
         return Err(refuse(ServerError::MetadataError, reason));
     }
-    inspect_entry(payload).map_err(|error| match error {
+    let transaction = transactions::id(command.txnid_most_bits, command.txnid_least_bits);
+    let allowed = transactions::authorize_use(connection, "Send", transaction);
+    allowed.map_err(|(error, message)| refuse(error, message))?;
+    let mut facts = inspect_entry(payload).map_err(|error| match error {
         EntryError::Checksum { .. } => refuse(ServerError::ChecksumError, error.to_string()),
         _ => refuse(ServerError::NotAllowedError, error.to_string()),
-    })
+    })?;
+    facts.attributes.transaction = transaction;
+    Ok(facts)
 }

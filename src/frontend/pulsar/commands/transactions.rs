@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::access::Denied;
 use crate::broker::BrokerError;
 use crate::broker::transaction::{Participant, TransactionError};
 use crate::domain::{Domain, TopicName, TransactionId};
@@ -29,10 +30,43 @@ fn refusal(error: &TransactionError) -> (ServerError, String) {
         TransactionError::NotFound(_) => ServerError::TransactionNotFound,
         TransactionError::Decided { .. } => ServerError::InvalidTxnStatus,
         TransactionError::TooMany(_) => ServerError::TooManyRequests,
-        TransactionError::Invalid(_) => ServerError::NotAllowedError,
+        TransactionError::Invalid(_) | TransactionError::Foreign => ServerError::NotAllowedError,
         TransactionError::NotReady(_) => ServerError::TransactionCoordinatorNotFound,
     };
     (code, error.to_string())
+}
+
+/// Writes the use of another role's transaction to the audit log.
+fn foreign(connection: &Connection, operation: &str, id: TransactionId) -> TransactionError {
+    let error = TransactionError::Foreign;
+    connection.audit_refusal(operation, &format!("transaction {id}"), &Denied(error.to_string()));
+    error
+}
+
+/// Fails if another role began a transaction that this broker coordinates.
+async fn authorize(
+    connection: &Connection,
+    operation: &str,
+    id: TransactionId,
+) -> Result<(), TransactionError> {
+    match connection.broker.authorize_transaction(&connection.principal(), id).await {
+        Err(TransactionError::Foreign) => Err(foreign(connection, operation, id)),
+        result => result,
+    }
+}
+
+/// Fails if a message or an acknowledgement names another role's transaction.
+pub(super) fn authorize_use(
+    connection: &Connection,
+    operation: &str,
+    id: Option<TransactionId>,
+) -> Result<(), (ServerError, String)> {
+    match id {
+        Some(id) if !connection.broker.may_use_transaction(&connection.principal(), id) => {
+            Err(refusal(&foreign(connection, operation, id)))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Encodes an answer with the id of the transaction.
@@ -157,7 +191,7 @@ async fn join(
 ) -> Result<(), (ServerError, String)> {
     let joining = async {
         let participants = participants(connection, named)?;
-        connection.broker.authorize_transaction(&connection.principal(), id).await?;
+        authorize(connection, "AddToTxn", id).await?;
         connection.broker.join_transaction(id, participants).await
     };
     let joined = joining.await;
@@ -229,7 +263,7 @@ pub(super) async fn end(
             let id = TransactionId::new(command.txnid_most_bits(), command.txnid_least_bits());
             let ending = async {
                 let commits = commits(command.txn_action)?;
-                answering.broker.authorize_transaction(&answering.principal(), id).await?;
+                authorize(&answering, "EndTxn", id).await?;
                 answering.broker.end_transaction(id, commits).await
             };
             let ended = ending.await;

@@ -78,7 +78,8 @@ impl Connection {
         &self,
         sent: Sent,
     ) -> Result<(), ConnectionEnd> {
-        if !self.login.lock().is_challenged {
+        // A relay passes on the answer to the challenge of its own broker.
+        if !self.login.lock().is_challenged && !self.is_passed_on() {
             return Err(ConnectionEnd::Violation("an AUTH_RESPONSE without a challenge"));
         }
         let role = self.principal().role().to_owned();

@@ -15,6 +15,7 @@ use tokio::sync::Semaphore;
 
 use super::config::PulsarConfig;
 use super::listener::ServiceUrls;
+use crate::access::Denied;
 use crate::broker::{Broker, BrokerError, ConnectionInfo};
 use crate::connection::{InFlight, OpenConnection, Writer, outbox};
 use crate::domain::{TopicName, TopicNameError};
@@ -163,6 +164,9 @@ impl Connection {
     }
 
     fn log_end(&self, end: &ConnectionEnd) {
+        if let ConnectionEnd::LoggedOut(reason) = end {
+            self.audit_refusal("Login", "", &Denied(reason.clone()));
+        }
         if end.is_protocol_error() {
             self.open.protocol_error(end);
         } else {

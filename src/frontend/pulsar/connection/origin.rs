@@ -60,6 +60,11 @@ impl Connection {
         Some(())
     }
 
+    /// Returns whether another broker passes this client on.
+    pub(in crate::frontend::pulsar) fn is_passed_on(&self) -> bool {
+        self.origin.get().is_some()
+    }
+
     /// Notes the client that another broker describes, if the connection comes from one.
     pub(in crate::frontend::pulsar) fn note_origin(
         self: &Arc<Self>,

@@ -12,7 +12,8 @@ use super::handles::OpenProducer;
 use super::{Connection, ConnectionEnd};
 use crate::broker::Publish;
 use crate::connection::{ReceiveBuffer, Use};
-use crate::frontend::pulsar::commands;
+use crate::frontend::pulsar::commands::{self, Handshake};
+use crate::frontend::pulsar::relay::Relays;
 use crate::pulsar_protocol::{Command, missing_bytes, next_frame, proto};
 use crate::reached;
 use crate::runtime::ByteStream;
@@ -52,6 +53,7 @@ struct Reader<'a> {
     stream: ReadHalf<ByteStream>,
     buffer: ReceiveBuffer,
     is_connected: bool,
+    relays: Option<Box<Relays>>,
     /// Completes when the client's liveness must be checked.
     tick: BoxFuture<'static, ()>,
     /// Completes when the client's login needs attention.
@@ -71,6 +73,7 @@ pub(super) async fn read(
         stream,
         buffer: ReceiveBuffer::new(connection.open.charge()),
         is_connected: false,
+        relays: None,
         tick,
         login: Box::pin(pending()),
         heard: true,
@@ -100,16 +103,17 @@ impl Reader<'_> {
                 (Command::Connect(_), true) => {
                     return Err(ConnectionEnd::Violation("a second CONNECT"));
                 }
-                (Command::Connect(_), false) => {
-                    self.is_connected = true;
-                    self.connection.open.set_use(Use::Idle);
-                    self.tick = self.next_tick();
-                }
+                (Command::Connect(_), false) => {}
                 (_, false) => return Err(ConnectionEnd::Violation("a command before CONNECT")),
                 (Command::Producer(_) | Command::Subscribe(_), true) => {
                     self.connection.open.set_use(Use::Active);
                 }
                 (_, true) => {}
+            }
+            if let Some(relays) = &mut self.relays
+                && relays.take(self.connection, &command, &frame).await?
+            {
+                continue;
             }
             if let Command::Send(send) = &command {
                 commands::send(self.connection, send, &frame.payload, batches)?;
@@ -120,11 +124,7 @@ impl Reader<'_> {
             }
             let command = match command {
                 Command::Connect(command) => {
-                    if let Some(tunnel) = commands::connect(self.connection, command).await? {
-                        let client = (&mut self.stream, &mut self.buffer);
-                        return Err(tunnel.pass(self.connection, client).await);
-                    }
-                    self.login = self.next_login_check();
+                    self.connect(command).await?;
                     continue;
                 }
                 other => other,
@@ -134,6 +134,38 @@ impl Reader<'_> {
             if is_login {
                 self.login = self.next_login_check();
             }
+        }
+    }
+
+    async fn connect(&mut self, command: proto::CommandConnect) -> Result<(), ConnectionEnd> {
+        match commands::connect(self.connection, command).await? {
+            Handshake::Served(relays) => self.relays = relays,
+            Handshake::Tunnel(tunnel) => {
+                let client = (&mut self.stream, &mut self.buffer);
+                return Err(tunnel.pass(self.connection, client).await);
+            }
+            Handshake::Refused(end) => {
+                if let Ok(request) = self.command_of_stranger().await {
+                    commands::refuse_request(self.connection, &request);
+                }
+                return Err(end);
+            }
+        }
+        self.is_connected = true;
+        self.connection.open.set_use(Use::Idle);
+        self.tick = self.next_tick();
+        self.login = self.next_login_check();
+        Ok(())
+    }
+
+    /// Reads one command within the limits of the handshake.
+    async fn command_of_stranger(&mut self) -> Result<Command, ConnectionEnd> {
+        let limit = self.connection.config.frame_bytes_max(false);
+        loop {
+            if let Some(frame) = self.buffer.take(|bytes| next_frame(bytes, limit))? {
+                return Ok(Command::decode(&frame.command)?);
+            }
+            self.receive().await?;
         }
     }
 
@@ -152,6 +184,13 @@ impl Reader<'_> {
     async fn receive(&mut self) -> Result<(), ConnectionEnd> {
         let connection = Arc::clone(self.connection);
         let stop = connection.stop_signal();
+        if let Some(relays) = &mut self.relays {
+            tokio::select! {
+                biased;
+                () = stop.triggered() => return Err(ConnectionEnd::Stopped),
+                written = relays.flush(&connection) => written.map_err(ConnectionEnd::Broken)?,
+            }
+        }
         if connection.in_flight.is_over_limit() {
             reached!("pulsar connection: too many publishes in flight");
             tokio::select! {

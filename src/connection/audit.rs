@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use super::decision::Denied;
 use crate::domain::Instant;
 use crate::runtime::Mutex;
 
@@ -21,7 +20,7 @@ struct Window {
 /// Writes to the log under the target `audit`. The rate of refusals is limited, because anyone who can
 /// connect can cause them; changes are always written.
 #[derive(Debug, Default)]
-pub(super) struct Audit(Mutex<Window>);
+pub struct Audit(Mutex<Window>);
 
 impl Audit {
     /// Returns the number of omitted lines to report with a line at `now`, or `None` if it must be
@@ -39,15 +38,16 @@ impl Audit {
         Some(std::mem::take(&mut window.omitted))
     }
 
-    pub(super) fn write(
+    /// Writes a line about a role and the address of its client. An error is the reason for a refusal.
+    pub fn write(
         &self,
         now: Instant,
         (role, peer): (&str, &str),
         operation: &str,
         resource: &str,
-        outcome: Result<(), &Denied>,
+        outcome: Result<(), &str>,
     ) {
-        let Err(Denied(reason)) = outcome else {
+        let Err(reason) = outcome else {
             tracing::info!(target: "audit", role, peer, operation, resource, "allowed");
             return;
         };
