@@ -258,6 +258,8 @@ impl Connection {
                 let event = ProducerEvent::Receipt { sequence_id: receipt.sequence_id, position };
                 self.notify_producer(receipt.producer_id, event);
             }
+            // A second answer follows once the producer has exclusive access.
+            Command::ProducerSuccess(answer) if answer.producer_ready == Some(false) => {}
             Command::SendError(error) => {
                 let refusal = refused(error.error, error.message);
                 let event =

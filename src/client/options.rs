@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::compression::Compression;
 use super::message::MessageId;
 use crate::access::TokenSource;
-use crate::broker::SubscriptionType;
+use crate::broker::{AccessMode, SubscriptionType};
 
 #[derive(Clone, Debug)]
 pub struct ClientOptions {
@@ -48,6 +48,12 @@ impl Default for ClientOptions {
 pub struct ProducerOptions {
     /// The name; the broker generates one if it is not given.
     pub name: Option<String>,
+    /// The way it shares the topic. A wait for exclusive access ends at the deadline of an operation.
+    pub access: AccessMode,
+    /// The epoch of an exclusive producer that returns.
+    pub topic_epoch: Option<u64>,
+    /// The sequence id of the first message; by default the one after the last that is stored.
+    pub first_sequence_id: Option<u64>,
     /// The maximum number of pending messages. A sender waits at the limit.
     pub pending_max: usize,
     /// The maximum number of messages in a batch; 1 disables batching.
@@ -69,6 +75,9 @@ impl Default for ProducerOptions {
     fn default() -> Self {
         Self {
             name: None,
+            access: AccessMode::Shared,
+            topic_epoch: None,
+            first_sequence_id: None,
             pending_max: 1000,
             batch_messages_max: 1,
             batch_bytes_max: 128 * 1024,

@@ -418,7 +418,9 @@ impl Consumer {
         let target = match to {
             StartPosition::Earliest => id(u64::MAX),
             StartPosition::Latest => id(LATEST),
-            StartPosition::At(id) => id.to_wire(),
+            StartPosition::At(id) => {
+                proto::MessageIdData { ack_set: unbatch::set_from(id), ..id.to_wire() }
+            }
         };
         self.seek_command(Some(target), None).await?;
         // A reader's subscription may be deleted with its consumer. It then starts here.

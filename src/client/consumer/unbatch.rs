@@ -33,6 +33,14 @@ pub(super) fn clear(words: &mut [u64], from: u32, to: u32) {
     }
 }
 
+/// Returns the bit set of a message and those after it in its batch; empty for a whole entry.
+pub(super) fn set_from(id: MessageId) -> Vec<i64> {
+    let Some(index @ 1..) = id.batch_index else { return Vec::new() };
+    let mut words = all_set(id.batch_size);
+    clear(&mut words, 0, index - 1);
+    words.into_iter().map(|word| word as i64).collect()
+}
+
 /// Decodes an entry to at most `limit` bytes.
 pub(super) fn read(
     command: &proto::CommandMessage,

@@ -8,6 +8,7 @@ use tokio::sync::oneshot;
 
 use super::batch::{self, FrameInfo};
 use super::{ProducerEvent, ProducerInput, Queued, Ticket};
+use crate::broker::AccessMode;
 use crate::client::connection::Connection;
 use crate::client::error::{ClientError, SendError};
 use crate::client::message::{MessageId, OutgoingMessage};
@@ -15,7 +16,7 @@ use crate::client::opening::{Handle, Opening};
 use crate::client::options::ProducerOptions;
 use crate::client::pulsar_client::{PulsarClient, unexpected};
 use crate::domain::{Instant, Position, TopicName};
-use crate::pulsar_protocol::proto::ServerError;
+use crate::pulsar_protocol::proto::{ProducerAccessMode, ServerError};
 use crate::pulsar_protocol::{Command, proto};
 use crate::runtime::{Mailbox, MailboxSender};
 
@@ -70,15 +71,18 @@ pub(super) struct Session {
 pub(super) async fn open(
     client: &PulsarClient,
     topic: TopicName,
-    options: ProducerOptions,
+    mut options: ProducerOptions,
     inbox: MailboxSender<ProducerInput>,
 ) -> Result<Session, ClientError> {
     let producer_id = client.next_id();
-    let given = options.name.clone();
     let (connection, success) =
-        open_once(client, &topic, producer_id, given.as_deref(), 0, &inbox, 0).await?;
+        open_once(client, &topic, producer_id, &options, 0, &inbox, 0).await?;
     // With deduplication the broker returns the last stored id, otherwise -1.
-    let next_sequence_id = u64::try_from(success.last_sequence_id() + 1).unwrap_or(0);
+    let after_stored = u64::try_from(success.last_sequence_id() + 1).unwrap_or(0);
+    let next_sequence_id = options.first_sequence_id.unwrap_or(after_stored);
+    // Later sessions return as the same producer.
+    options.name = Some(success.producer_name.clone());
+    options.topic_epoch = success.topic_epoch.filter(|_| options.access != AccessMode::Shared);
     Ok(Session {
         client: client.clone(),
         topic,
@@ -103,13 +107,19 @@ async fn open_once(
     client: &PulsarClient,
     topic: &TopicName,
     producer_id: u64,
-    name: Option<&str>,
+    options: &ProducerOptions,
     epoch: u64,
     inbox: &MailboxSender<ProducerInput>,
     session: u64,
 ) -> Result<(Arc<Connection>, proto::CommandProducerSuccess), ClientError> {
     let connection = client.topic_connection(topic).await?;
     connection.route_producer(producer_id, inbox.clone(), session)?;
+    let access = match options.access {
+        AccessMode::Shared => None,
+        AccessMode::Exclusive => Some(ProducerAccessMode::Exclusive),
+        AccessMode::ExclusiveWithFencing => Some(ProducerAccessMode::ExclusiveWithFencing),
+        AccessMode::WaitForExclusive => Some(ProducerAccessMode::WaitForExclusive),
+    };
     let opening = Opening::new(&connection, Handle::Producer(producer_id));
     let answer = connection
         .request("a new producer", |request_id| {
@@ -117,9 +127,11 @@ async fn open_once(
                 topic: topic.to_string(),
                 producer_id,
                 request_id,
-                producer_name: name.map(str::to_owned),
-                user_provided_producer_name: Some(name.is_some() && epoch == 0),
+                producer_name: options.name.clone(),
+                user_provided_producer_name: Some(options.name.is_some() && epoch == 0),
                 epoch: Some(epoch),
+                producer_access_mode: access.map(Into::into),
+                topic_epoch: options.topic_epoch,
                 ..Default::default()
             })
         })
@@ -154,6 +166,10 @@ impl Session {
 
     pub(super) fn broker(&self) -> Arc<str> {
         Arc::clone(&self.connection.address)
+    }
+
+    pub(super) const fn topic_epoch(&self) -> Option<u64> {
+        self.options.topic_epoch
     }
 
     /// Runs until the producer is closed and no message is pending.
@@ -372,7 +388,7 @@ impl Session {
                 &self.client,
                 &self.topic,
                 self.producer_id,
-                Some(&self.name),
+                &self.options,
                 self.epoch,
                 &self.inbox,
                 self.number,
