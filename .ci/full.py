@@ -36,7 +36,7 @@ PARTS = [
     campaign("twice on cluster", 300, "--topology cluster --twice"),
     campaign("twice on swarm", 300, "--topology swarm --twice"),
     campaign("swarms", 1000, "--topology swarm"),
-    ("swarms with every workload", f"{SEAWALL} sim run --for 20m --topology swarm --with keys=true --with tables=true --with transfers=true --with guests=true", r"\d+ seeds on .* failed"),
+    ("swarms with every workload", f"{SEAWALL} sim run --for 20m --topology swarm --with keys=true --with tables=true --with transfers=true --with guests=true --with features=true", r"\d+ seeds on .* failed"),
     campaign("wrong clocks", 200, "--topology swarm --profile clock"),
     campaign("mixed versions", 200, "--topology swarm --versions mixed"),
     ("crash states", f"{SEAWALL} sim crash-states", r"PASSED .*"),

@@ -22,13 +22,13 @@ fn seed_7_and_no_acknowledged_loss() {
 /// acknowledgement was durable; the session was asked for at 21425 ms, its first delivery came at 21592
 /// ms
 /// Replay: seawall sim replay 2528 --topology swarm --profile swarm --omit
-/// '{"strikes":[9,15],"idle":["damage","registers"],"faults_ms":20626,"timing":4,"receiver_queue":2,"ledger_entries":2,"register_clients":1,"messages":106,"sends":{"2":[[53,54],[81,87],[94,95],[99,106]]},"register_calls":0}'
+/// '{"strikes":[9,15],"idle":["damage","registers","features"],"faults_ms":20626,"timing":4,"receiver_queue":2,"ledger_entries":2,"register_clients":1,"messages":106,"sends":{"2":[[53,54],[81,87],[94,95],[99,106]]},"register_calls":0}'
 /// It fails with the planted bug B-stale-loader.
 /// Strike 9, at 8885 ms: power_loss.
 /// Strike 15, at 14852 ms: pause.
 #[test]
 fn seed_2528_and_subscription_repeats_nothing() {
     keeps_every_promise(
-        r#"{"seed":2528,"topology":"swarm","profile":"swarm","omit":{"strikes":[9,15],"idle":["damage","registers"],"faults_ms":20626,"timing":4,"receiver_queue":2,"ledger_entries":2,"register_clients":1,"messages":106,"sends":{"2":[[53,54],[81,87],[94,95],[99,106]]},"register_calls":0}}"#,
+        r#"{"seed":2528,"topology":"swarm","profile":"swarm","omit":{"strikes":[9,15],"idle":["damage","registers","features"],"faults_ms":20626,"timing":4,"receiver_queue":2,"ledger_entries":2,"register_clients":1,"messages":106,"sends":{"2":[[53,54],[81,87],[94,95],[99,106]]},"register_calls":0}}"#,
     );
 }

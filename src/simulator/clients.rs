@@ -410,7 +410,7 @@ impl<S: Stage> Clients<S> {
         outcome.recovered_after = Some(self.stage.now() - begun - settled);
         // Takes longer, because abandoned transactions end only after their time-outs.
         self.read_transfers().await?;
-        Ok(())
+        self.finish_features().await
     }
 
     /// Waits until every subscription has received every committed message.

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
+use super::feature_history::FeatureHistory;
 use super::guest_history::GuestHistory;
 use super::metadata_history::MetadataHistory;
 use super::promises::NodePromises;
@@ -199,6 +200,11 @@ pub struct History {
     pub tables: TableHistory,
     pub transfers: TransferHistory,
     pub guests: GuestHistory,
+    pub features: FeatureHistory,
+    /// The most by which faults put the wall clock of a broker ahead.
+    pub clocks_ahead: Duration,
+    /// The most by which they put one behind.
+    pub clocks_behind: Duration,
     /// Promises of nodes about their own disks.
     pub promises: NodePromises,
     /// Places delivered so far, by topic and subscription.

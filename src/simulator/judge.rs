@@ -3,9 +3,9 @@
 use std::future::Future;
 
 use super::checkers::{
-    CONSENSUS_CHECKERS, ClusterState, Finding, GUEST_CHECKERS, HISTORY_CHECKERS, METADATA_CHECKERS,
-    NEVER_EARLY, ORDER_PER_KEY, PROMISE_CHECKERS, STREAM_CHECKERS, StateChecker, TABLE_CHECKERS,
-    TRANSFER_CHECKERS,
+    CONSENSUS_CHECKERS, ClusterState, FEATURE_CHECKERS, Finding, GUEST_CHECKERS, HISTORY_CHECKERS,
+    METADATA_CHECKERS, NEVER_EARLY, ORDER_PER_KEY, PROMISE_CHECKERS, STREAM_CHECKERS, StateChecker,
+    TABLE_CHECKERS, TRANSFER_CHECKERS,
 };
 use super::clients::{Clients, Outcome, Stage};
 
@@ -69,12 +69,15 @@ impl<S: Stage> Clients<S> {
         let transfers = TRANSFER_CHECKERS.iter().filter(|_| history.transfers.targets.is_some());
         let guests = GUEST_CHECKERS.iter().filter(|_| !history.guests.changes.is_empty());
         let keys = [&ORDER_PER_KEY].into_iter().filter(|_| history.has_keys);
-        let delays =
-            [&NEVER_EARLY].into_iter().filter(|_| history.has_keys && self.plan.has_right_clocks());
+        let delays = [&NEVER_EARLY].into_iter().filter(|_| history.has_keys);
         let checkers = metadata.chain(consensus).chain(promises).chain(streams);
         let checkers =
             checkers.chain(tables).chain(transfers).chain(guests).chain(keys).chain(delays);
         outcome.findings.extend(checkers.map(|checker| checker.check(&history)));
+        let features = FEATURE_CHECKERS.iter().filter(|_| history.features.is_complete);
+        // Faults can keep one of these small clients from doing anything in a run.
+        let findings = features.map(|checker| checker.check(&history));
+        outcome.findings.extend(findings.filter(|finding| finding.compared > 0));
         let complete = history.final_log.len() == self.topics.len();
         // Without the final log these checkers have no reference; the run has failed already.
         if complete {

@@ -16,6 +16,9 @@ pub mod coverage;
 pub mod crash_states;
 mod draw;
 pub mod fault_kind;
+mod feature_clients;
+/// The recorded history of clients that use one feature each.
+pub mod feature_history;
 /// The recorded history of clients that may publish at times only.
 pub mod guest_history;
 /// The recorded actions and observations of clients.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use super::clock_fault::ClockFault;
 use super::draw::Draw;
 pub use super::fault_kind::FaultKind;
+use super::feature_history::ExpiryRule;
 use super::omissions::Omissions;
 use super::profile::Profile;
 use super::run_spec::{RunSpec, Versions, Workload};
@@ -37,6 +38,8 @@ const TRANSFERS_PERCENT: u64 = 25;
 
 /// Share of seeds with access control, and clients that may publish at times only.
 const GUESTS_PERCENT: u64 = 20;
+/// Share of swarm seeds with clients that use one feature each.
+const FEATURES_PERCENT: u64 = 20;
 /// Share of runs over HTTP/2 whose nodes use TLS.
 const TLS_PERCENT: u64 = 40;
 
@@ -100,8 +103,10 @@ pub struct Plan {
     pub ledger_entries_max: u64,
     /// Age at which a topic without a backlog continues in a new ledger.
     pub consumed_ledger_age_max: Duration,
-    /// Topics have deduplication. Never drawn: the producers of workloads repeat nothing.
+    /// True if all topics have deduplication. Set by scenarios; the workload `features` uses a policy.
     pub deduplication: bool,
+    /// The policy that removes messages in the workload `features`.
+    pub expiry_rule: ExpiryRule,
     /// Size of each half of a bookie's write cache; small values cause frequent checkpoints.
     pub write_cache_bytes: usize,
     /// Size of a bookie's read cache; small values cause evictions.
@@ -268,6 +273,11 @@ impl Plan {
                     Workload::Guests => {
                         topology != Topology::Standalone && draw.chance("guests", GUESTS_PERCENT)
                     }
+                    Workload::Features => {
+                        topology == Topology::Swarm
+                            && spec.versions.are_newest()
+                            && draw.chance("features", FEATURES_PERCENT)
+                    }
                     _ => true,
                 })
                 .collect(),
@@ -285,6 +295,7 @@ impl Plan {
             receiver_queue: draw.pick("receiver queue", &[1, 5, 50, 50]),
             ack_window: draw.pick("ack window", &[2, 8, 32]),
             deduplication: false,
+            expiry_rule: draw.pick("expiry", &ExpiryRule::ALL),
             ledger_entries_max: draw.pick("ledger entries", &[10, 50, 300, 100_000]),
             consumed_ledger_age_max: Duration::from_secs(
                 draw.pick("consumed ledger", &[3, 3600, 3600]),
@@ -356,6 +367,7 @@ impl Plan {
         "tables",
         "transfers",
         "guests",
+        "features",
         "failover",
         "tls",
         "tunnel",
@@ -385,6 +397,7 @@ impl Plan {
             ("tables", self.workloads.contains(&Workload::Tables).to_string()),
             ("transfers", self.workloads.contains(&Workload::Transfers).to_string()),
             ("guests", self.workloads.contains(&Workload::Guests).to_string()),
+            ("features", self.workloads.contains(&Workload::Features).to_string()),
             ("failover", self.fails_over.to_string()),
             ("tls", self.has_tls().to_string()),
             ("tunnel", self.tunnel.to_string()),

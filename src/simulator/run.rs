@@ -54,6 +54,20 @@ impl SimStage {
         Some(ClusterState { metadata, bookies, may_rot: None, nodes: Vec::new() })
     }
 
+    /// Records the errors of the brokers' wall clocks. They peak just before or after a fault changes them.
+    fn record_clocks(&self, plan: &Plan, history: &SharedHistory) {
+        if plan.has_right_clocks() {
+            return;
+        }
+        let history = &mut *history.lock();
+        for node in self.cluster.nodes.iter().filter(|node| node.roles.broker) {
+            let error = node.machine.wall_clock_error();
+            let most =
+                if error > 0 { &mut history.clocks_ahead } else { &mut history.clocks_behind };
+            *most = Duration::from_nanos(error.unsigned_abs()).max(*most);
+        }
+    }
+
     fn machine(&self, machine: Machine) -> &SimNode {
         match machine {
             Machine::Producers => &self.producer_machine,
@@ -131,6 +145,10 @@ pub(super) async fn run(world: World, plan: Arc<Plan>, history: SharedHistory) -
     if started.is_ok() {
         started = run.clients.start_transfers().await;
     }
+    if started.is_ok() {
+        let broker = run.serving().iter().find_map(|node| node.broker().cloned());
+        started = run.clients.start_features(broker).await;
+    }
     if let Err(detail) = started {
         outcome.fail("P6", "set_up", detail);
         return outcome;
@@ -193,7 +211,7 @@ impl Run {
     }
 
     async fn inject_faults(&mut self, outcome: &mut Outcome) {
-        let Clients { stage, plan, .. } = &mut self.clients;
+        let Clients { stage, plan, history, .. } = &mut self.clients;
         let machines = vec![stage.producer_machine.clone(), stage.consumer_machine.clone()];
         let mut nemesis = Nemesis::new(&stage.world, plan, machines);
         if plan.timing > 0 {
@@ -205,6 +223,7 @@ impl Run {
         while stage.world.now() < until {
             stage.cluster.supervise();
             nemesis.tick(&mut stage.cluster);
+            stage.record_clocks(plan, history);
             if let Some(operator) = &mut self.operator {
                 operator.tick(&mut stage.cluster);
             }
@@ -213,6 +232,7 @@ impl Run {
                 () = stage.world.trigger_fired() => {}
                 () = stage.world.sleep(TICK) => {}
             }
+            stage.record_clocks(plan, history);
         }
         outcome.strikes = nemesis.struck().to_vec();
         nemesis.heal_everything(&mut stage.cluster);

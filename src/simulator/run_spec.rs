@@ -60,10 +60,12 @@ pub enum Workload {
     Transfers,
     /// Clients that may publish at times only, in clusters with access control; in some seeds only
     Guests,
+    /// Deduplication, access modes, expiry, seeks, dead letters and more; in some swarms only
+    Features,
 }
 
 impl Workload {
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::Messages,
         Self::Rewind,
         Self::Damage,
@@ -74,6 +76,7 @@ impl Workload {
         Self::Tables,
         Self::Transfers,
         Self::Guests,
+        Self::Features,
     ];
 }
 

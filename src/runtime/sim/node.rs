@@ -250,6 +250,12 @@ impl SimNode {
         true
     }
 
+    /// Returns the nanoseconds by which the wall clock is ahead; negative if it is behind.
+    pub fn wall_clock_error(&self) -> i64 {
+        let now = self.shared.now();
+        (self.state.clock.lock().wall.read(now) as i64).saturating_sub((WALL_ORIGIN + now) as i64)
+    }
+
     /// Moves the wall clock forward or back.
     pub fn step_wall_clock(&self, milliseconds: i64) -> bool {
         if !self.admit(DecisionKind::ClockStep, milliseconds as u64) {

@@ -14,6 +14,8 @@ mod contiguous;
 mod delays;
 mod election_safety;
 mod equal_states;
+mod exclusive_access;
+mod expiry;
 mod finding;
 mod full_replication;
 mod keys;
@@ -29,15 +31,19 @@ mod one_active;
 mod one_holder;
 mod order;
 mod permitted;
+mod poison;
 mod protocol;
 mod redeliveries;
 mod replicas;
 mod revisions;
+mod seeks;
 mod single_writer;
 mod stable_positions;
 mod state_machine_safety;
 mod stored_by_quorum;
+mod stored_once;
 mod subscription;
+mod transaction_ends;
 mod transfers;
 mod watches_miss_nothing;
 
@@ -104,7 +110,7 @@ pub const HISTORY_CHECKERS: &[HistoryChecker] = &[
 pub const ORDER_PER_KEY: HistoryChecker =
     HistoryChecker::new("order_per_key", "P4", keys::order_per_key);
 
-/// The checker of delays, for runs without clock faults.
+/// The checker of delays, for runs with keys.
 pub const NEVER_EARLY: HistoryChecker =
     HistoryChecker::new("never_early", "P4", delays::never_early);
 
@@ -149,6 +155,21 @@ pub const TRANSFER_CHECKERS: &[HistoryChecker] =
 /// Checkers of clusters with access control.
 pub const GUEST_CHECKERS: &[HistoryChecker] =
     &[HistoryChecker::new("permitted", "P10", permitted::permitted)];
+
+/// Checkers of the clients that use one feature each.
+pub const FEATURE_CHECKERS: &[HistoryChecker] = &[
+    HistoryChecker::new("stored_once", "P3", stored_once::stored_once),
+    HistoryChecker::new("exclusive_access", "P5", exclusive_access::exclusive_access),
+    HistoryChecker::new("ended_stays_ended", "P9", transaction_ends::ended_stays_ended),
+    HistoryChecker::new("abandoned_ends", "P6", transaction_ends::abandoned_ends),
+    HistoryChecker::new("on_time", "P4", delays::on_time),
+    HistoryChecker::new("expires_nothing_else", "P1", expiry::expires_nothing_else),
+    HistoryChecker::new("expires_in_time", "P6", expiry::expires_in_time),
+    HistoryChecker::new("seek_is_exact", "P4", seeks::seek_is_exact),
+    HistoryChecker::new("cursor_within_log", "P4", seeks::cursor_within_log),
+    HistoryChecker::new("unacked_limit", "P4", poison::unacked_limit),
+    HistoryChecker::new("dead_letters", "P4", poison::dead_letters),
+];
 
 /// A checker of a running cluster. It is repeated until it finds no violation or its deadline
 /// passes.

@@ -149,6 +149,11 @@ impl WorkloadClient {
         Ok(Self { client, receiver_queue: context.plan.receiver_queue })
     }
 
+    /// Returns the client itself, for workloads that choose their own options.
+    pub(super) fn into_inner(self) -> PulsarClient {
+        self.client
+    }
+
     pub async fn producer(
         &self,
         topic: &str,
