@@ -68,7 +68,10 @@ fn a_client_without_tunnels_is_relayed() {
     scenario_with(Topology::Cluster, three_brokers, |mut stage| async move {
         stage.ask_only(Some("broker-0"));
         for number in 0..TOPICS {
-            stage.admin("PUT", &format!("/persistent/public/default/t{number}"), "").await;
+            let topic = format!("/persistent/public/default/t{number}");
+            stage.admin("PUT", &topic, "").await;
+            // Gives the topic an owner, as a lookup does.
+            stage.admin("GET", &format!("{topic}/stats"), "").await;
         }
         let runtime = stage.client_runtime();
         let publishing = async move {

@@ -169,17 +169,22 @@ impl Checkpointer {
     /// checkpoint.
     async fn settle(&mut self) -> Result<(), CheckpointError> {
         let shared = Arc::clone(&self.shared);
-        let now = shared.runtime.clock.now();
+        let (config, now) = (&shared.config, shared.runtime.clock.now());
         let due = shared.kept.lock().due(now);
         let mut copied = 0;
         for log in due {
-            // Copies must not take the space that checkpoints need to free any.
-            let has_room = shared.spaces.free_bytes() >= shared.config.free_space_low_bytes;
-            if !has_room || copied >= shared.config.write_cache_bytes as u64 {
+            if copied >= config.write_cache_bytes as u64 {
                 break;
             }
+            // Copies must leave the space that checkpoints need to free any. Those of a file that is
+            // mostly garbage may go further, because they free more than they take.
+            let bytes = shared.index.log_use(log).bytes;
+            let share = if bytes < config.journal_file_bytes / 2 { 2 } else { 1 };
+            if shared.spaces.free_bytes() < config.free_space_low_bytes / share + copied + bytes {
+                continue;
+            }
             reached!("bookie: journal file settled");
-            copied += shared.index.log_use(log).bytes;
+            copied += bytes;
             self.compact(log, true).await?;
             if shared.index.log_use(log).runs > 0 {
                 shared.kept.lock().postpone(log, now);

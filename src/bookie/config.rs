@@ -56,13 +56,13 @@ settings! {
         /// A ledger is busy if one read of the journal returns at least so much of it on average.
         #[internal]
         pub journal_run_bytes_min: u64 = 64 << 10,
-        /// Size of each half of the write cache. A full half is flushed to the entry log.
+        /// Size of each half of the write cache. A full half starts a checkpoint.
         #[allowed(1 << 20..=64 << 30)]
         pub write_cache_bytes: usize = 64 << 20,
         /// Memory for entries that are read ahead of sequential readers; 0 disables reading ahead.
         #[allowed(0..=64 << 30)]
         pub read_cache_bytes: usize = 32 << 20,
-        /// Maximum time before the write cache is flushed to the entry log.
+        /// Maximum time between two checkpoints, which empty the write cache.
         #[allowed(10 * MILLISECOND..=HOUR)]
         pub checkpoint_interval: Duration = 5 * SECOND,
         /// Size at which an entry log is closed and a new one is started.

@@ -67,7 +67,7 @@ async fn read_run(
             None => {}
         }
         let before = entries.len();
-        // A reader with such large requests gains nothing by the cache.
+        // A read that has returned so much already is a large one, and gains nothing by the cache.
         let ahead = if u64::from(request.bytes_max) - budget.bytes >= ahead { 0 } else { ahead };
         match read_part(shared, &run, next, ahead, &mut budget, &mut entries).await {
             Ok(more) if !more || entries.len() == before => return Ok(entries),

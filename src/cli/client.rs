@@ -77,7 +77,7 @@ pub(super) struct StreamConnection {
     /// gRPC addresses of brokers, separated by commas; the broker that serves the stream is looked
     /// up [default: localhost:9090, or port 9091 with --ca]
     #[arg(long, env = "SEAWALL_GRPC")]
-    grpc: Option<String>,
+    grpc: Vec<String>,
     #[command(flatten)]
     login: LoginOptions,
 }
@@ -102,7 +102,8 @@ where
     F: Future<Output = Result<u8, StreamFailure>>,
 {
     let ended = real::run(|| async {
-        let parts = connection.login.parts(Service::Grpc, connection.grpc.as_deref());
+        let given = (!connection.grpc.is_empty()).then(|| connection.grpc.join(","));
+        let parts = connection.login.parts(Service::Grpc, given.as_deref());
         let LoginParts { address, runtime, token, .. } =
             parts.map_err(|error| StreamError::usage(&error))?;
         let addresses: Vec<String> = address.split(',').map(str::to_owned).collect();

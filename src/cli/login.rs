@@ -60,7 +60,11 @@ impl LoginOptions {
         service: Service,
         address: Option<&str>,
     ) -> Result<LoginParts, String> {
-        let mut profile = Profile::read(self.profile.as_deref())?;
+        let mut profile = match (&self.profile, address) {
+            // The credentials of the default profile are not meant for this address.
+            (None, Some(_)) => Profile::default(),
+            (name, _) => Profile::read(name.as_deref())?,
+        };
         profile.ca = self.ca.clone().or(profile.ca);
         if self.client_certificate.is_some() {
             profile.client_certificate.clone_from(&self.client_certificate);
@@ -93,6 +97,9 @@ impl LoginOptions {
         }
         if let Ok(token) = std::env::var("SEAWALL_TOKEN") {
             return tokens(move || Ok(token.trim().to_owned()));
+        }
+        if self.client_certificate.is_some() {
+            return Ok(Some(TokenSource::Certificate));
         }
         if let Some(command) = profile.token_command.clone() {
             return tokens(move || output_of(&command));

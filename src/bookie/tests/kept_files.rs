@@ -202,6 +202,18 @@ fn files_are_settled_early_while_there_is_room_for_the_copies() {
 }
 
 #[test]
+fn a_read_only_bookie_settles_files_that_are_mostly_garbage() {
+    run(config(), |machine| async move {
+        machine.fill(&[1, 2, 3], 200).await;
+        machine.faults.free_space.store(LOW * 3 / 4, Ordering::SeqCst);
+        machine.delete(1).await;
+        machine.delete(2).await;
+        machine.world.sleep(KEEP_TIME / 2).await;
+        assert_eq!(machine.kept(), 0);
+    });
+}
+
+#[test]
 fn a_damaged_entry_stays_until_it_is_repaired() {
     run(config(), |machine| async move {
         machine.fill(&[1], 200).await;

@@ -48,9 +48,8 @@ pub(super) const fn of_broker(error: &BrokerError) -> ServerError {
 /// producer is closed instead: the client then repeats its lookup and all unacknowledged publishes.
 pub(super) const fn of_publish(error: &PublishError) -> Option<ServerError> {
     match error {
-        // Clients learn of a termination when they open the producer again. After an error about it,
-        // Go's client would ignore the close and let its other publishes time out.
-        PublishError::TopicMoved | PublishError::ProducerClosed | PublishError::Terminated => None,
+        PublishError::TopicMoved | PublishError::ProducerClosed => None,
+        PublishError::Terminated => Some(ServerError::TopicTerminatedError),
         PublishError::TooManyPending => Some(ServerError::ServiceNotReady),
         PublishError::Repeated => Some(ServerError::UnknownError),
         // A duplicate is answered by a receipt, and a producer is closed after its first error. Pulsar's

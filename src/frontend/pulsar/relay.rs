@@ -6,19 +6,26 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::BytesMut;
 use tokio::io::{ReadHalf, WriteHalf};
 use tokio::sync::{Mutex, oneshot};
 
 use super::connection::{Connection, ConnectionEnd};
-use super::tunnel::{self, OPEN_LIMIT};
+use super::tunnel;
 use crate::access::{Resource, Right};
 use crate::broker::Lookup;
 use crate::connection::ReceiveBuffer;
-use crate::domain::{TopicName, TransactionId};
+use crate::domain::{Instant, TopicName, TransactionId};
 use crate::pulsar_protocol::{Command, Frame, encode_command, missing_bytes, next_frame, proto};
 use crate::runtime::ByteStream;
+
+/// The deadline for finding a broker and connecting to it. The client is not read meanwhile.
+const OPEN_LIMIT: Duration = Duration::from_secs(2);
+/// The time after a missed deadline in which no broker is looked for, so that the client's other topics
+/// are served.
+const OPEN_PAUSE: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Handle {
@@ -77,14 +84,19 @@ pub(super) struct Relays {
     /// The index of the relay of each producer and consumer. Those that were refused or have
     /// unsubscribed stay, so the connection ends when there are more than it may have open.
     handles: BTreeMap<Handle, usize>,
+    paused_until: Instant,
 }
 
 impl Relays {
     /// Returns `None` if tunnels are off or the client uses them itself.
     pub(super) fn new(connection: &Connection, connect: &proto::CommandConnect) -> Option<Self> {
         let is_direct = connect.proxy_to_broker_url().is_empty() && !connection.is_passed_on();
-        let new =
-            || Self { connect: connect.clone(), relays: Vec::new(), handles: BTreeMap::new() };
+        let new = || Self {
+            connect: connect.clone(),
+            relays: Vec::new(),
+            handles: BTreeMap::new(),
+            paused_until: Instant::default(),
+        };
         (connection.config.tunnel && is_direct).then(new)
     }
 
@@ -107,17 +119,20 @@ impl Relays {
             Some(Subject::Closes(handle)) => self.handles.remove(&handle),
             Some(Subject::Coordinator(number)) => {
                 let topic = connection.broker.coordinator_topic(TransactionId::new(number, 0));
-                Box::pin(self.to_owner(connection, topic)).await
+                Box::pin(self.find_owner(connection, topic)).await.flatten()
             }
             Some(Subject::Opens(handle, topic)) => {
-                self.handles.remove(&handle);
+                let former = self.handles.remove(&handle);
                 let config = &connection.config;
                 if self.handles.len() >= config.producers_max + config.consumers_max {
                     return Err(ConnectionEnd::NoTunnel(
                         "too many producers and consumers".to_owned(),
                     ));
                 }
-                let relay = Box::pin(self.to_owner(connection, TopicName::parse(topic).ok())).await;
+                let found =
+                    Box::pin(self.find_owner(connection, TopicName::parse(topic).ok())).await;
+                // It may still be open at the former broker, which must then get its close.
+                let relay = found.unwrap_or(former);
                 self.handles.extend(relay.map(|relay| (handle, relay)));
                 relay
             }
@@ -125,27 +140,36 @@ impl Relays {
         Ok(relay.inspect(|relay| frame.encode(&mut self.relays[*relay].unwritten)).is_some())
     }
 
-    /// Returns the relay to the broker of a topic. `None` also if anything fails: this broker's handler
-    /// then gives the reason, or makes the client look the topic up again.
-    async fn to_owner(
+    /// Returns the relay to the broker of a topic. It is missing if that is this broker. Returns `None` if
+    /// anything fails: the command's handler then gives the reason, or makes the client look the topic up again.
+    async fn find_owner(
         &mut self,
         connection: &Arc<Connection>,
         topic: Option<TopicName>,
-    ) -> Option<usize> {
+    ) -> Option<Option<usize>> {
         let (broker, topic) = (&connection.broker, topic?);
         broker
             .authorize(&connection.principal(), Right::Use, &Resource::Topic(topic.clone()))
             .ok()?;
+        let clock = &connection.runtime.clock;
+        if clock.now() < self.paused_until {
+            return None;
+        }
         let finding = async {
-            let Ok(Lookup::Remote(owner)) = broker.locate(&topic, false).await else { return None };
+            let owner = match broker.locate(&topic, false).await.ok()? {
+                Lookup::Local => return Some(None),
+                Lookup::Remote(owner) => owner,
+                Lookup::Redirect(_) => return None,
+            };
             if let Some(known) = self.relays.iter().position(|relay| relay.url == owner.pulsar) {
-                return Some(known);
+                return Some(Some(known));
             }
             let stream = tunnel::connect(connection, &owner.pulsar, self.connect.clone()).await;
             self.relays.push(Relay::start(connection, owner.pulsar, stream.ok()?));
-            Some(self.relays.len() - 1)
+            Some(Some(self.relays.len() - 1))
         };
-        connection.runtime.clock.timeout(OPEN_LIMIT, finding).await.ok()?
+        let found = clock.timeout(OPEN_LIMIT, finding).await;
+        found.inspect_err(|_| self.paused_until = clock.now() + OPEN_PAUSE).ok()?
     }
 
     /// Writes the frames that were taken. The client is not read meanwhile.

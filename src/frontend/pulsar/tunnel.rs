@@ -16,7 +16,7 @@ use crate::reached;
 use crate::runtime::ByteStream;
 
 /// The deadline for finding the broker and connecting to it.
-pub(super) const OPEN_LIMIT: Duration = Duration::from_secs(10);
+const OPEN_LIMIT: Duration = Duration::from_secs(10);
 /// The maximum length of a broker's address in the logs, in characters.
 const ADDRESS_MAX: usize = 256;
 /// A receive buffer is replaced by a small one after a read of less than this. Most tunnels are idle.

@@ -197,6 +197,7 @@ fn settings(plan: &Plan) -> Table {
             "bookie",
             vec![
                 ("journal_file_bytes", Value::Integer(MIB)),
+                ("journal_keep_time", Value::String("5s".to_owned())),
                 ("journal_group_bytes", Value::Integer(64 * 1024)),
                 ("journal_queue_bytes", Value::Integer(4 * MIB)),
                 ("write_cache_bytes", Value::Integer(MIB)),

@@ -78,6 +78,7 @@ async fn open(
         Arc::clone(&connection.in_flight),
         Arc::clone(&connection.handles),
         connection.runtime.tasks.clone(),
+        &connection.facts().client_version,
     ));
     let given_up = connection.handles.producers().given_up(id, generation);
     let added = tokio::select! {

@@ -57,6 +57,9 @@ pub(in crate::frontend::pulsar) struct PublishSink {
     in_flight: Arc<InFlight>,
     handles: Arc<Handles>,
     tasks: Tasks,
+    /// After an error about a terminated topic, Go's client ignores the close and lets its other
+    /// publishes time out. It learns of the termination when it opens the producer again.
+    is_go_client: bool,
     state: Mutex<State>,
 }
 
@@ -73,9 +76,21 @@ impl PublishSink {
         in_flight: Arc<InFlight>,
         handles: Arc<Handles>,
         tasks: Tasks,
+        client_version: &str,
     ) -> Self {
         let state = Mutex::new(State::default());
-        Self { producer_id, request_id, generation, outbox, in_flight, handles, tasks, state }
+        let is_go_client = client_version.starts_with("Pulsar-Go");
+        Self {
+            producer_id,
+            request_id,
+            generation,
+            outbox,
+            in_flight,
+            handles,
+            tasks,
+            is_go_client,
+            state,
+        }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -268,7 +283,8 @@ impl ProducerSink for PublishSink {
                     // Publishes after a failure must not overtake it: the client repeats them from
                     // here.
                     must_close = true;
-                    if let Some(code) = error_map::of_publish(&error) {
+                    let is_omitted = self.is_go_client && matches!(error, PublishError::Terminated);
+                    if let Some(code) = error_map::of_publish(&error).filter(|_| !is_omitted) {
                         answers.push(Answer::Error {
                             sequence_id: pending.sequence_id,
                             error: code,

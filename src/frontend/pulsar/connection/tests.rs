@@ -32,6 +32,7 @@ fn world() -> World {
         Arc::clone(&in_flight),
         Arc::clone(&handles),
         real::runtime().tasks,
+        "test",
     );
     assert!(sink.announce(&Command::Pong(proto::CommandPong {})));
     let mut world = World { sink, in_flight, handles, outgoing };
