@@ -51,6 +51,9 @@ impl Half {
                 busy.insert(*ledger, (entries.iter(), RunBuilder::default()));
             }
         }
+        if busy.is_empty() {
+            return Vec::new();
+        }
         for place in &self.places {
             let Some((entries, runs)) = busy.get_mut(&place.ledger) else { continue };
             let mut offset = place.offset;

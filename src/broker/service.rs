@@ -55,11 +55,12 @@ impl Broker {
         ledgers: LedgerClient,
         config: BrokerConfig,
     ) -> Self {
+        let config = Arc::new(config);
         let cache = Arc::new(TailCache::new(config.tail_cache_bytes));
         let ownership = config.ownership.clone();
         let defaults = config.defaults.policies();
         let policies = PolicyStore::new(runtime.clone(), Arc::clone(&metadata), defaults);
-        let own_config = Arc::new(config.clone());
+        let own_config = Arc::clone(&config);
         let latencies: Arc<LatencyRecord> = Arc::default();
         let quotas = Arc::new(Quotas::new(Arc::clone(&config.gate), runtime.clock.clone()));
         let context = BrokerContext {

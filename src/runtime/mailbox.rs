@@ -95,6 +95,10 @@ impl<T> MailboxSender<T> {
         Ok(())
     }
 
+    pub fn prefetch(&self) {
+        super::prefetch(&self.0.state);
+    }
+
     /// Returns whether no item is waiting.
     pub fn is_empty(&self) -> bool {
         self.0.lock().items.is_empty()

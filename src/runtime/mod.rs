@@ -14,6 +14,7 @@ pub(crate) mod interleaved;
 mod lock;
 mod mailbox;
 mod network;
+mod prefetch;
 mod random;
 mod refreshed;
 mod shutdown;
@@ -37,6 +38,7 @@ pub use network::{
     Accepted, ByteStream, ByteStreamIo, Listener, ListenerDriver, Network, NetworkDriver, Parcel,
     ParcelStream, PeerCertificate, is_any_host, is_loopback,
 };
+pub use prefetch::{prefetch, prefetch_queue};
 pub use random::{Random, RandomSource, mix};
 pub use refreshed::{FILES_INTERVAL, Refreshed, ValueSource};
 pub use shutdown::{Shutdown, ShutdownSignal};

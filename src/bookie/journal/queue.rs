@@ -11,7 +11,7 @@ use crate::bookie::ledger_state::LedgerState;
 use crate::bookie::record::{RECORD_HEADER_BYTES_MAX, RecordKind};
 use crate::domain::{AddAnswer, AddBatch, AddError, AddSink, BookieId};
 use crate::invariant;
-use crate::runtime::{AtomicUsize, Mailbox, MailboxSender, mailbox};
+use crate::runtime::{AtomicUsize, Mailbox, MailboxSender, mailbox, prefetch};
 
 /// The limit on queued items, in addition to the limit on bytes.
 const QUEUE_ITEMS: usize = 64 * 1024;
@@ -54,6 +54,14 @@ pub(in crate::bookie) enum JournalItem {
 }
 
 impl JournalItem {
+    pub fn prefetch(&self) {
+        if let Self::Add(item) = self {
+            prefetch(&*item.ledger);
+            prefetch(&*item.sink);
+            prefetch(&item.batch.entries[..]);
+        }
+    }
+
     /// Returns the bytes that the item takes of the queue's limit.
     pub const fn queued_bytes(&self) -> usize {
         match self {

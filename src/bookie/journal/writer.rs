@@ -371,6 +371,7 @@ impl JournalWriter {
                     item.answer(self.shared.id, Err(AddError::Overloaded));
                 }
                 mut item => {
+                    self.pending.get(2).inspect(|later| later.prefetch());
                     self.encode(&mut item);
                     group.push(item);
                 }
@@ -477,6 +478,7 @@ impl JournalWriter {
         let shared = &self.shared;
         let (mut entries_added, mut bytes_added) = (0, 0);
         let log = JournalFileId { journal: self.number, file: start.file }.log();
+        group.iter().for_each(JournalItem::prefetch);
         let mut cache = shared.cache.lock();
         for item in &group {
             match item {

@@ -69,6 +69,9 @@ struct Known {
     /// Log and key of each run in a journal file, so that settling need not search the whole index.
     /// Bounded by `journal_keep_bytes`.
     in_journals: BTreeSet<(u64, LedgerId, EntryId)>,
+    /// For each ledger with runs, an entry from which on it has none. New runs usually begin there, and
+    /// searching the index for older ones costs more than adding them.
+    ends: BTreeMap<LedgerId, EntryId>,
     tally: Tally,
 }
 
@@ -237,6 +240,9 @@ impl LocationIndex {
 
     fn overlapping(&self, new: &Run) -> Result<Vec<Run>, IndexError> {
         let mut overlapping = Vec::new();
+        if self.lock_known().ends.get(&new.ledger).is_none_or(|end| *end <= new.first) {
+            return Ok(overlapping);
+        }
         overlapping.extend(self.find(new.ledger, new.first)?);
         let mut from = new.first.next();
         let to = run_key(new.ledger, new.end);
@@ -285,6 +291,7 @@ impl LocationIndex {
             let from = run_key(ledger, EntryId::FIRST);
             let pairs = self.index.range(&from, &run_key(to, EntryId::FIRST), PAGE)?;
             if pairs.is_empty() {
+                self.lock_known().ends.remove(&ledger);
                 return Ok(());
             }
             let mut changes = Vec::new();
@@ -304,6 +311,8 @@ impl LocationIndex {
             used.runs += 1;
             used.bytes += bytes;
             known.tally.add(run);
+            let end = known.ends.entry(run.ledger).or_insert(run.end);
+            *end = run.end.max(*end);
             if run.is_in_journal() {
                 known.in_journals.insert((run.log, run.ledger, run.first));
             }

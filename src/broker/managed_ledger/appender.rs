@@ -14,6 +14,7 @@ use super::shared::{LedgerEvent, Shared};
 use crate::domain::{EntryId, Instant, LedgerId, Position, WallTime};
 use crate::invariant;
 use crate::ledger::{AppendRefused, ClosedLedger, LedgerWriter, WriterEnd};
+use crate::runtime::prefetch;
 
 /// The result of a rollover step.
 pub(in crate::broker) enum RollStep {
@@ -69,6 +70,20 @@ impl Appender {
 
     pub(in crate::broker) fn append(&mut self, entries: Vec<NewEntry>, wall: WallTime) {
         self.machine.append(entries, wall);
+    }
+
+    pub(in crate::broker) fn prefetch(&mut self) {
+        self.machine.prefetch();
+        prefetch(&self.shared.end);
+        prefetch(&self.shared.pending);
+        prefetch(&*self.shared.chain);
+        prefetch(&self.shared.record.next_index);
+        self.writer.as_ref().inspect(|writer| writer.prefetch());
+    }
+
+    /// Frees the memory reserved for later entries, which may never come.
+    pub(in crate::broker) fn shrink(&mut self) {
+        self.machine.buffer = Default::default();
     }
 
     /// Rolls the current ledger early if all earlier ones are deleted: then this one will probably be
@@ -183,6 +198,7 @@ impl Appender {
                 self.commit(ledger, first, payloads, publish_min, undecided);
                 turn.committed = true;
             }
+            Effect::Outcomes(outcomes) if turn.outcomes.is_empty() => turn.outcomes = outcomes,
             Effect::Outcomes(outcomes) => turn.outcomes.extend(outcomes),
             Effect::Fenced(reason) => {
                 self.shared.close_for_good();
@@ -215,7 +231,9 @@ impl Appender {
         let count = payloads.len() as u64;
         // Inserted before the entries become readable, so that readers at the tail find them in
         // the cache.
-        self.shared.context.cache.insert(ledger, first, payloads);
+        if self.shared.has_readers.load(Ordering::Relaxed) {
+            self.shared.context.cache.insert(ledger, first, payloads);
+        }
         let mut chain = self.shared.chain.lock();
         if let Some(entry) = undecided {
             chain.undecided.get_or_insert(Position::new(ledger, entry));

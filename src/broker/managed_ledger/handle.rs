@@ -179,6 +179,7 @@ impl ManagedLedger {
                 None => {
                     let start = initial_mark_delete(&shared.chain.lock(), initial);
                     let value = shared.state.value(StateName::Cursor(name.to_owned()));
+                    shared.expect_readers();
                     let context = shared.cursor_context();
                     let cursor = Cursor::fresh(context, value, name, start, properties);
                     cursors.insert(name.to_owned(), cursor.clone());
@@ -200,6 +201,7 @@ impl ManagedLedger {
     /// Opens a cursor for a reader: it is not stored and does not hold back trims.
     pub fn open_transient_cursor(&self, name: &str, initial: InitialPosition) -> Cursor {
         let start = initial_mark_delete(&self.chain(), initial);
+        self.shared().expect_readers();
         Cursor::transient(self.shared().cursor_context(), name, start)
     }
 
@@ -284,7 +286,7 @@ impl ManagedLedger {
             }
             Err(CasError::Unknown(error)) => {
                 let reason = format!("the topic may be terminated or not: {error}");
-                (shared.events)(LedgerEvent::Deposed(reason));
+                shared.events.send(LedgerEvent::Deposed(reason));
                 Err(ManagedLedgerError::Metadata(error))
             }
         }
@@ -311,7 +313,7 @@ impl ManagedLedger {
         if owned == Ok(false) {
             reached!("managed ledger: a new consumer found another owner");
             let reason = "another owner has taken the topic".to_owned();
-            (self.shared().events)(LedgerEvent::Deposed(reason));
+            self.shared().events.send(LedgerEvent::Deposed(reason));
             return Err(ManagedLedgerError::Fenced);
         }
         owned.map(drop)

@@ -15,8 +15,9 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 
+use super::entry_buffer::EntryBuffer;
 use super::pending::Pending;
 use crate::broker::entry_header::EntryHeader;
 use crate::broker::messages::{ProducerKey, Publish, PublishError, PublishOutcome};
@@ -89,10 +90,6 @@ pub enum Effect {
     Fenced(String),
 }
 
-/// Entries of one turn share allocations of this size, so an entry kept for long retains no more
-/// memory than this.
-const SHARED_BYTES: usize = 64 * 1024;
-
 fn stored_bytes(entry: &NewEntry) -> usize {
     EntryHeader::LENGTH_MAX + entry.publish.client_bytes.len()
 }
@@ -135,6 +132,7 @@ pub struct Machine {
     limits: MachineLimits,
     state: State,
     queue: VecDeque<Pending>,
+    pub(super) buffer: EntryBuffer,
     /// Entries at the front of the queue that are sent or refused.
     handled: usize,
     current: Option<Current>,
@@ -155,6 +153,7 @@ impl Machine {
             limits,
             state: State::Idle,
             queue: VecDeque::new(),
+            buffer: EntryBuffer::default(),
             handled: 0,
             current: None,
             outage: None,
@@ -234,10 +233,13 @@ impl Machine {
         Some(outage.retry_at)
     }
 
+    pub fn prefetch(&mut self) {
+        crate::runtime::prefetch_queue(&mut self.queue);
+    }
+
     /// Accepts or refuses entries. `wall` is the broker time written to their headers.
     pub fn append(&mut self, entries: Vec<NewEntry>, wall: WallTime) {
         let level = self.level;
-        let mut buffer = BytesMut::new();
         let mut left: usize = entries.iter().map(stored_bytes).sum();
         for mut entry in entries {
             let stored = stored_bytes(&entry);
@@ -251,9 +253,7 @@ impl Machine {
                 self.queue.push_back(Pending::new(entry));
                 continue;
             }
-            if buffer.capacity() < stored {
-                buffer = BytesMut::with_capacity(left.min(SHARED_BYTES).max(stored));
-            }
+            let buffer = self.buffer.reserve(stored, left);
             left -= stored;
             let header = EntryHeader {
                 is_batch: entry.publish.is_batch,
@@ -263,7 +263,7 @@ impl Machine {
                 publish_time: entry.publish.publish_time,
                 attributes: entry.publish.attributes,
             };
-            let payload = header.store_in(&mut buffer, &entry.publish.client_bytes, level);
+            let payload = header.store_in(buffer, &entry.publish.client_bytes, level);
             self.queue.push_back(Pending {
                 number: self.next_number,
                 first_index: self.next_index,
@@ -273,6 +273,7 @@ impl Machine {
             self.next_index += u64::from(header.message_count);
             self.next_number += 1;
         }
+        self.buffer.end_turn();
     }
 
     /// Returns the reason to refuse an entry, if any. The refusal is answered in order, so that a

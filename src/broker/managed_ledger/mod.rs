@@ -9,6 +9,7 @@ mod compacted;
 mod compaction;
 pub(in crate::broker) mod compare_and_set;
 mod deleted;
+mod entry_buffer;
 mod error;
 mod handle;
 mod hidden;

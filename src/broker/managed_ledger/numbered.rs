@@ -137,7 +137,7 @@ impl NumberedLog {
         // Other brokers read the record at takeover. This one may still have entries in flight.
         let (reply, answer) = oneshot::channel();
         // Dropped if the topic has ended here.
-        (self.shared.events)(LedgerEvent::TokenRaised(token, reply));
+        self.shared.events.send(LedgerEvent::TokenRaised(token, reply));
         answer.await.map_err(|_| ManagedLedgerError::Fenced.into())
     }
 

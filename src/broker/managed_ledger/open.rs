@@ -38,7 +38,7 @@ pub(in crate::broker) async fn open(
     context: BrokerContext,
     name: &str,
     create: bool,
-    events: LedgerEvents,
+    events: Arc<dyn LedgerEvents>,
 ) -> Result<(ManagedLedger, Appender), ManagedLedgerError> {
     for _ in 0..CLAIMS_MAX {
         let Some((chain, next_index, claim, held)) = claim(&context, name, create).await? else {
@@ -55,7 +55,7 @@ pub(in crate::broker) async fn open(
         let token = chain.stream.map_or(0, |stream| stream.token);
         let chain = Arc::new(Mutex::new(chain));
         let deposed = Arc::clone(&events);
-        let on_lost = move |reason| deposed(LedgerEvent::Deposed(reason));
+        let on_lost = move |reason| deposed.send(LedgerEvent::Deposed(reason));
         let record = OwnedRecord::new(claim, Arc::clone(&chain), next_index, held, on_lost);
         let record = Arc::new(record);
         let state = TopicState::open(Storage {
@@ -78,12 +78,16 @@ pub(in crate::broker) async fn open(
             state,
             pending: AtomicU64::new(0),
             outage_retry_at: AtomicU64::new(0),
+            has_readers: false.into(),
             readers: Mutex::new(VecDeque::new()),
             read_ahead: Mutex::default(),
             compaction: Mutex::default(),
             events,
         });
         let cursors = recover_cursors(&shared.cursor_context(), &shared.state).await?;
+        if !cursors.is_empty() {
+            shared.expect_readers();
+        }
         *shared.cursors.lock() = cursors;
         let machine = Machine::new(limits, next_index)
             .numbered(next_number, token)

@@ -44,6 +44,7 @@ pub(super) async fn read(
     entries_max: usize,
     bytes_max: usize,
 ) -> Result<Vec<StoredEntry>, ManagedLedgerError> {
+    shared.expect_readers();
     let reads_up_to = shared.context.config.formats.reads_up_to;
     let mut stored = Vec::new();
     let mut bytes = 0;

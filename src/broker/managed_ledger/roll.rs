@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use super::chain::ChainLedger;
 use super::compare_and_set::CasError;
-use super::shared::{LedgerEvent, LedgerEvents, Shared};
-use crate::domain::{EntryId, LedgerId, WallTime};
-use crate::ledger::{CloseError, ClosedLedger, LedgerWriter, WriterEnd, WriterEvents};
+use super::shared::Shared;
+use crate::domain::{LedgerId, WallTime};
+use crate::ledger::{CloseError, ClosedLedger, LedgerWriter};
 use crate::{in_state, reached};
 
 /// Attempts of one step before the log is given up, and the longest pause between them. Together
@@ -22,20 +22,6 @@ pub(in crate::broker) enum RollError {
     Deposed(String),
     #[error("storage failed permanently: {0}")]
     Storage(String),
-}
-
-/// Forwards a writer's progress together with its ledger id. Ids are never reused, so late events
-/// of a former ledger are recognized.
-struct WriterForwarder(LedgerEvents);
-
-impl WriterEvents for WriterForwarder {
-    fn confirmed(&self, ledger: LedgerId, up_to: EntryId) {
-        (self.0)(LedgerEvent::Confirmed(ledger, up_to));
-    }
-
-    fn ended(&self, ledger: LedgerId, _last_confirmed: EntryId, reason: WriterEnd) {
-        (self.0)(LedgerEvent::WriterEnded(ledger, reason));
-    }
 }
 
 fn pause(attempt: u32) -> Duration {
@@ -119,7 +105,7 @@ async fn create(shared: &Shared) -> Result<LedgerWriter, RollError> {
     let purpose = format!("topic {}", shared.name);
     let mut last = String::new();
     for attempt in 0..TRIES {
-        let events = Arc::new(WriterForwarder(Arc::clone(&shared.events)));
+        let events = Arc::clone(&shared.events);
         match context.ledgers.create(shared.quorum(), &purpose, events).await {
             Ok(writer) => return Ok(writer),
             Err(error) => last = error.to_string(),

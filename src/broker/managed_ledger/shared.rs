@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use tokio::sync::{OnceCell, Semaphore, oneshot};
 
@@ -17,7 +17,7 @@ use crate::broker::policies::PolicyStore;
 use crate::broker::quota::Quotas;
 use crate::broker::topic_state::TopicState;
 use crate::domain::{EntryId, LedgerId, TopicName};
-use crate::ledger::{LedgerClient, LedgerReader, Quorum, WriterEnd};
+use crate::ledger::{LedgerClient, LedgerReader, Quorum, WriterEnd, WriterEvents};
 use crate::metadata::{Metadata, RestoreRecord};
 use crate::runtime::{Mutex, Runtime, Watched};
 use crate::telemetry::LatencyRecord;
@@ -31,7 +31,7 @@ pub struct BrokerContext {
     pub runtime: Runtime,
     pub metadata: Metadata,
     pub ledgers: LedgerClient,
-    pub config: BrokerConfig,
+    pub config: Arc<BrokerConfig>,
     /// Recent entries of all topics.
     pub cache: Arc<TailCache>,
     pub(in crate::broker) policies: Arc<PolicyStore>,
@@ -56,8 +56,10 @@ pub(in crate::broker) enum LedgerEvent {
     TokenRaised(u64, oneshot::Sender<u64>),
 }
 
-/// Sends events to the topic's task. They are dropped once the topic has ended.
-pub(in crate::broker) type LedgerEvents = Arc<dyn Fn(LedgerEvent) + Send + Sync>;
+/// The receiver of events. They are dropped once the topic has ended.
+pub(in crate::broker) trait LedgerEvents: WriterEvents {
+    fn send(&self, event: LedgerEvent);
+}
 
 /// Lock order: cursors, chain, one cursor or compaction, the topic's state.
 pub(super) struct Shared {
@@ -72,10 +74,13 @@ pub(super) struct Shared {
     pub(super) pending: AtomicU64,
     /// The next attempt to store entries during an outage, in nanoseconds; 0 if there is none.
     pub(super) outage_retry_at: AtomicU64,
+    /// The log has had a cursor or a read since it was opened. Until then its entries stay out of the
+    /// tail cache, where they would evict those of topics with consumers.
+    pub(super) has_readers: AtomicBool,
     pub(super) readers: Mutex<VecDeque<(LedgerId, Arc<LedgerReader>)>>,
     pub(super) read_ahead: Mutex<ReadAhead>,
     pub(super) compaction: Mutex<Compaction>,
-    pub(super) events: LedgerEvents,
+    pub(super) events: Arc<dyn LedgerEvents>,
 }
 
 impl Shared {
@@ -84,6 +89,10 @@ impl Shared {
         let policies = TopicName::parse(&self.name).map(|name| self.context.policies.of(&name));
         let chosen = policies.ok().and_then(|policies| policies.quorum());
         chosen.unwrap_or(self.context.config.quorum)
+    }
+
+    pub(super) fn expect_readers(&self) {
+        self.has_readers.store(true, Ordering::Relaxed);
     }
 
     /// Marks the log as closed.

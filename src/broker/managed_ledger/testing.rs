@@ -6,10 +6,12 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 
 use super::{BrokerContext, TailCache};
+use super::{LedgerEvent, LedgerEvents};
 use crate::broker::quota::Quotas;
 use crate::broker::{BrokerConfig, PolicyStore};
+use crate::domain::{EntryId, LedgerId};
 use crate::ledger::testing::{FakeBookies, FakeMetadata};
-use crate::ledger::{LedgerClient, LedgerConfig, Quorum};
+use crate::ledger::{LedgerClient, LedgerConfig, Quorum, WriterEnd, WriterEvents};
 use crate::metadata::Metadata;
 use crate::runtime::Runtime;
 use crate::runtime::interleaved::runtime;
@@ -44,7 +46,7 @@ fn world_on(runtime: Runtime) -> World {
         runtime,
         metadata: shared,
         ledgers,
-        config,
+        config: Arc::new(config),
         cache: Arc::new(TailCache::new(200)),
         policies,
         compaction: Arc::new(Semaphore::new(1)),
@@ -63,4 +65,29 @@ where
         let node = world.create_node("broker", "broker");
         node.spawn("test", test(world_on(node.runtime()))).await.expect("passed");
     });
+}
+
+/// Returns a receiver that passes all events of a log to a function.
+pub(in crate::broker) fn listener(
+    listen: impl Fn(LedgerEvent) + Send + Sync + 'static,
+) -> Arc<dyn LedgerEvents> {
+    Arc::new(Listener(Box::new(listen)))
+}
+
+struct Listener(Box<dyn Fn(LedgerEvent) + Send + Sync>);
+
+impl LedgerEvents for Listener {
+    fn send(&self, event: LedgerEvent) {
+        (self.0)(event);
+    }
+}
+
+impl WriterEvents for Listener {
+    fn confirmed(&self, ledger: LedgerId, up_to: EntryId) {
+        self.send(LedgerEvent::Confirmed(ledger, up_to));
+    }
+
+    fn ended(&self, ledger: LedgerId, _last_confirmed: EntryId, reason: WriterEnd) {
+        self.send(LedgerEvent::WriterEnded(ledger, reason));
+    }
 }

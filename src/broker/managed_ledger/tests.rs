@@ -174,7 +174,8 @@ async fn open(world: &World) -> (Log, Arc<Recorder>) {
     let recorder = Arc::new(Recorder::default());
     let (inputs, receiver) = mailbox(100);
     let sender = inputs.clone();
-    let events = Arc::new(move |event| drop(sender.send_unbounded(Input::Event(event))));
+    let events =
+        super::testing::listener(move |event| drop(sender.send_unbounded(Input::Event(event))));
     let opened = super::open(world.context.clone(), "t", true, events).await;
     let (ledger, appender) = opened.unwrap();
     let runtime = &world.context.runtime;

@@ -21,7 +21,7 @@ use crate::broker::quota::TenantUse;
 use crate::broker::stats::{ConsumerStats, TopicStats};
 use crate::broker::traffic::VolumeCounter;
 use crate::domain::{Position, TopicName, TransactionId, WallTime};
-use crate::runtime::MailboxSender;
+use crate::runtime::{MailboxSender, prefetch};
 
 /// Access to the messages of a persistent topic.
 pub(super) struct Stored {
@@ -29,12 +29,24 @@ pub(super) struct Stored {
     pub(super) compactor: Arc<Compactor>,
 }
 
+/// The way to a topic for short commands that are bounded elsewhere.
+pub(super) trait Executor: Send + Sync {
+    /// Executes a command at once or queues it.
+    fn execute(&self, command: Command);
+}
+
+impl Executor for MailboxSender<Command> {
+    fn execute(&self, command: Command) {
+        // If the task is gone, it has closed all sinks.
+        let _ = self.send_unbounded(command);
+    }
+}
+
 /// State shared by a topic's handles and its task.
 pub(in crate::broker) struct TopicShared {
     pub(super) name: TopicName,
     pub(super) mailbox: MailboxSender<Command>,
-    /// Executes a command at once if the topic is idle; otherwise queues it.
-    pub(super) execute: Box<dyn Fn(Command) + Send + Sync>,
+    pub(super) executor: Arc<dyn Executor>,
     /// Entries without outcome.
     pub(super) pending: AtomicUsize,
     pub(super) pending_max: usize,
@@ -301,6 +313,14 @@ impl Producer {
         self.inner.last_stored
     }
 
+    /// Starts loading the topic's state for a later publish.
+    pub fn prefetch(&self) {
+        let topic = &*self.inner.topic;
+        prefetch(topic);
+        prefetch(&*topic.executor);
+        topic.mailbox.prefetch();
+    }
+
     /// Publishes entries in order and never blocks. Each entry's outcome reaches the sink in order,
     /// unless the sink is closed first. Over the topic's limit of pending entries the whole call is
     /// refused with `TooManyPending`.
@@ -314,7 +334,7 @@ impl Producer {
             }
         }
         let producer = self.inner.key;
-        (topic.execute)(Command::Publish { producer, entries, admitted });
+        topic.executor.execute(Command::Publish { producer, entries, admitted });
     }
 
     /// Closes the producer after the outcomes of all pending entries are sent.

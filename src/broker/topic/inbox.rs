@@ -8,8 +8,12 @@ use futures_util::future::FutureExt;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 
 use super::command::Command;
+use super::handle::Executor;
 use super::job::Job;
 use super::task::TopicTask;
+use crate::broker::managed_ledger::{LedgerEvent, LedgerEvents};
+use crate::domain::{EntryId, LedgerId};
+use crate::ledger::{WriterEnd, WriterEvents};
 use crate::runtime::{Mailbox, MailboxSender, Mutex};
 
 /// Finished jobs handled in one turn.
@@ -25,22 +29,6 @@ pub(super) struct Inbox {
 impl Inbox {
     pub(super) const fn new(mailbox: MailboxSender<Command>) -> Self {
         Self { mailbox, state: Mutex::new(None) }
-    }
-
-    /// Executes a command at once if the topic is idle; otherwise queues it. Must only be used for
-    /// short commands that are bounded elsewhere.
-    pub(super) fn execute(&self, command: Command) {
-        if let Some(mut state) = self.state.try_lock()
-            && let Some(topic) = state.as_mut()
-            && self.mailbox.is_empty()
-        {
-            if topic.short_turn(command) {
-                self.mailbox.wake();
-            }
-            return;
-        }
-        // If the task is gone, it has closed all sinks.
-        let _ = self.mailbox.send_unbounded(command);
     }
 
     /// Serves the topic until it is closed, deleted or fenced.
@@ -89,6 +77,42 @@ impl Inbox {
                 tokio::task::yield_now().await;
             }
         }
+    }
+}
+
+impl Executor for Inbox {
+    fn execute(&self, command: Command) {
+        self.mailbox.prefetch();
+        if let Some(mut state) = self.state.try_lock()
+            && let Some(topic) = state.as_mut()
+        {
+            topic.prefetch();
+            if self.mailbox.is_empty() {
+                if topic.short_turn(command) {
+                    self.mailbox.wake();
+                }
+                return;
+            }
+        }
+        self.mailbox.execute(command);
+    }
+}
+
+/// Not bounded here: confirmations belong to entries admitted under the topic's limit, and the other
+/// events are rare.
+impl LedgerEvents for Inbox {
+    fn send(&self, event: LedgerEvent) {
+        self.mailbox.execute(Command::Ledger(event));
+    }
+}
+
+impl WriterEvents for Inbox {
+    fn confirmed(&self, ledger: LedgerId, up_to: EntryId) {
+        self.execute(Command::Ledger(LedgerEvent::Confirmed(ledger, up_to)));
+    }
+
+    fn ended(&self, ledger: LedgerId, _last_confirmed: EntryId, reason: WriterEnd) {
+        self.send(LedgerEvent::WriterEnded(ledger, reason));
     }
 }
 

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 
 use super::access::{Access, EPOCH_PROPERTY};
-use super::command::Command;
 use super::deduplication::Deduplication;
 use super::delays::Delays;
 use super::handle::{Stored, Topic, TopicShared};
@@ -18,9 +17,7 @@ use super::transient;
 use crate::broker::compaction::Compactor;
 use crate::broker::config::BrokerConfig;
 use crate::broker::dispatch::DispatchOptions;
-use crate::broker::managed_ledger::{
-    self, BrokerContext, LedgerEvent, LedgerEvents, ManagedLedger, ManagedLedgerError,
-};
+use crate::broker::managed_ledger::{self, BrokerContext, ManagedLedger, ManagedLedgerError};
 use crate::broker::messages::{InitialPosition, SubscriptionType};
 use crate::broker::policies::{Policies, PolicyLevel};
 use crate::broker::subscription::Subscription;
@@ -50,13 +47,7 @@ pub(in crate::broker) async fn load(
     }
     let (sender, receiver) = mailbox(MAILBOX_MAX);
     let inbox = Arc::new(Inbox::new(sender));
-    let inputs = Arc::clone(&inbox);
-    // Not bounded here: confirmations belong to entries admitted under the topic's limit, and the
-    // other events are rare.
-    let events: LedgerEvents = Arc::new(move |event| match event {
-        LedgerEvent::Confirmed(..) => inputs.execute(Command::Ledger(event)),
-        _ => drop(inputs.mailbox.send_unbounded(Command::Ledger(event))),
-    });
+    let events = Arc::clone(&inbox);
     let opened = managed_ledger::open(context.clone(), &name.to_string(), create, events).await?;
     let (ledger, mut appender) = opened;
     let restored = restore(context, name, &ledger).await;
@@ -68,11 +59,10 @@ pub(in crate::broker) async fn load(
             return Err(error);
         }
     };
-    let execution = Arc::clone(&inbox);
     let shared = Arc::new(TopicShared {
         name: name.clone(),
         mailbox: inbox.mailbox.clone(),
-        execute: Box::new(move |command| execution.execute(command)),
+        executor: Arc::<Inbox>::clone(&inbox),
         pending: AtomicUsize::new(0),
         pending_max: context.config.topic_pending_max,
         tenant: context.quotas.of(&name.namespace().tenant),

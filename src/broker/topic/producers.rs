@@ -13,6 +13,7 @@ use crate::broker::meter::Meter;
 use crate::broker::quota::Place;
 use crate::broker::stats::PublisherStats;
 use crate::domain::Instant;
+use crate::runtime::prefetch;
 
 /// Producers per topic; more are refused with `ProducerBusy`.
 const PRODUCERS_MAX: usize = 10_000;
@@ -108,6 +109,14 @@ impl Producers {
         };
         self.by_key.insert(key, Box::new(producer));
         Ok((key, name, replaced))
+    }
+
+    /// Starts loading the first producer, which usually is the only one.
+    pub(super) fn prefetch(&self) {
+        if let Some((_, first)) = self.by_key.first_key_value() {
+            prefetch(&**first);
+            prefetch(&*first.sink);
+        }
     }
 
     pub(super) fn get(&self, key: ProducerKey) -> Option<&ConnectedProducer> {

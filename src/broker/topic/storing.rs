@@ -7,6 +7,7 @@ use crate::broker::distribution::Distribution;
 use crate::broker::managed_ledger::machine::AppendOutcome;
 use crate::broker::meter::Meter;
 use crate::domain::Instant;
+use crate::runtime::prefetch_queue;
 use crate::telemetry::LatencyRecord;
 
 /// Pulsar's classes of latencies, in microseconds.
@@ -39,6 +40,10 @@ impl Storing {
             read: Meter::new(now),
             of_broker,
         }
+    }
+
+    pub(super) fn prefetch(&mut self) {
+        prefetch_queue(&mut self.appended);
     }
 
     /// Notes that the turn at `now` appends entries.

@@ -26,7 +26,7 @@ use crate::broker::meter::Meter;
 use crate::broker::policies::{QuotaReaction, TopicPolicies};
 use crate::broker::subscription::Subscription;
 use crate::domain::{Instant, WallTime};
-use crate::runtime::Runtime;
+use crate::runtime::{Runtime, prefetch};
 
 /// The state of a closing topic.
 pub(super) struct Closing {
@@ -53,7 +53,7 @@ pub(super) enum Termination {
 pub(super) struct TopicTask {
     pub(super) shared: Arc<TopicShared>,
     pub(super) runtime: Runtime,
-    pub(super) config: BrokerConfig,
+    pub(super) config: Arc<BrokerConfig>,
     pub(super) policies: TopicPolicies,
     pub(super) ledger: ManagedLedger,
     pub(super) appender: Appender,
@@ -125,7 +125,7 @@ impl TopicTask {
             shared,
             policies,
             runtime: context.runtime.clone(),
-            config: context.config.clone(),
+            config: Arc::clone(&context.config),
             ledger,
             appender,
             names,
@@ -165,6 +165,15 @@ impl TopicTask {
         };
         task.apply_rates();
         task
+    }
+
+    /// Starts loading what a publish and its confirmation use.
+    pub(super) fn prefetch(&mut self) {
+        prefetch(self);
+        prefetch(&*self.shared);
+        self.storing.prefetch();
+        self.appender.prefetch();
+        self.producers.prefetch();
     }
 
     fn begin_turn(&mut self) {
@@ -343,6 +352,7 @@ impl TopicTask {
         }
         if self.now >= self.trim_at {
             self.trim_at = self.now + self.config.trim_interval.max(Duration::from_millis(1));
+            self.appender.shrink();
             if !self.keeping {
                 self.keeping = true;
                 self.store_snapshot(true);

@@ -25,7 +25,7 @@ struct Owner {
 async fn take_over(world: &World) -> Owner {
     let is_lost = Arc::new(AtomicBool::new(false));
     let lost = Arc::clone(&is_lost);
-    let events = Arc::new(move |event| {
+    let events = managed_ledger::testing::listener(move |event| {
         lost.fetch_or(matches!(event, LedgerEvent::Deposed(_)), Ordering::Relaxed);
     });
     let opened = managed_ledger::open(world.context.clone(), "t", true, events).await;

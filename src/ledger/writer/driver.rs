@@ -1,7 +1,6 @@
 //! The work of one writer. In each turn it passes all waiting inputs to the machine and performs the
 //! resulting effects. Each bookie receives all appends of a turn in one request.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,7 +18,7 @@ use crate::domain::{AddAnswer, AddBatch, AddSink, BookieId, EntryId, Instant, Le
 use crate::ledger::ensemble::{Listed, Spread, choose_replacements};
 use crate::ledger::records::Records;
 use crate::ledger::{BookiePool, LedgerConfig, LedgerRecord, WriterEnd, WriterEvents};
-use crate::runtime::{Random, Runtime};
+use crate::runtime::{Random, Runtime, prefetch};
 
 /// Shortest timer, which limits the rate of turns.
 const TIMER_MIN: Duration = Duration::from_millis(1);
@@ -97,10 +96,16 @@ pub(super) struct Driver {
 
 impl Driver {
     /// Handles inputs in one turn. Returns false if the writer has ended.
-    pub(super) fn turn(&mut self, inputs: &mut VecDeque<Input>, turns: &Arc<Turns>) -> bool {
+    pub(super) fn turn(
+        &mut self,
+        inputs: impl IntoIterator<Item = Input>,
+        turns: &Arc<Turns>,
+    ) -> bool {
+        self.machine.prefetch();
+        prefetch(&*self.events);
         let now = self.runtime.clock.now();
         let mut stopped = Vec::new();
-        for input in inputs.drain(..) {
+        for input in inputs {
             match input {
                 Input::Append(payloads) => {
                     for payload in payloads {

@@ -13,7 +13,7 @@ use crate::domain::{EntryId, LedgerId};
 use crate::in_state;
 use crate::ledger::records::Records;
 use crate::ledger::{AppendRefused, CloseError, ClosedLedger, LedgerConfig};
-use crate::runtime::Clock;
+use crate::runtime::{Clock, prefetch};
 
 /// The only writer of an open ledger. When it is dropped, it stops sending and leaves the ledger
 /// open for the next owner to recover; `ended` may not be called then.
@@ -35,6 +35,10 @@ impl LedgerWriter {
     /// window is accepted when nothing is pending.
     pub fn append(&self, payloads: Vec<Bytes>) -> Result<EntryId, AppendRefused> {
         self.turns.append(payloads, &self.config)
+    }
+
+    pub fn prefetch(&self) {
+        prefetch(&*self.turns);
     }
 
     /// Returns the last committed entry.

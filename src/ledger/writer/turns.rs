@@ -11,7 +11,7 @@ use super::admission::Window;
 use super::driver::{Driver, Input};
 use crate::domain::{AddAnswer, AddSink, EntryId, LedgerId};
 use crate::ledger::{AppendRefused, LedgerConfig};
-use crate::runtime::{Mutex, MutexGuard};
+use crate::runtime::{Mutex, MutexGuard, prefetch};
 
 struct State {
     window: Window,
@@ -52,10 +52,9 @@ impl Turns {
 
     /// Adds an input. Drops it if the writer has ended.
     pub(super) fn add(&self, input: Input) {
-        let mut state = self.state.lock();
+        let state = self.state.lock();
         if !state.ended {
-            state.inputs.push_back(input);
-            self.handle(state);
+            self.handle(state, input);
         }
     }
 
@@ -74,8 +73,7 @@ impl Turns {
         };
         if !payloads.is_empty() {
             // Added under the lock that assigns ids, so that inputs are in the order of ids.
-            state.inputs.push_back(Input::Append(payloads));
-            self.handle(state);
+            self.handle(state, Input::Append(payloads));
         }
         Ok(first)
     }
@@ -86,28 +84,30 @@ impl Turns {
         self.add(input);
     }
 
-    /// Handles all inputs, including those added in the meantime, unless another caller does so.
-    fn handle<'a>(&'a self, mut state: MutexGuard<'a, State>) {
+    /// Handles an input and those added in the meantime, unless another caller does so.
+    fn handle<'a>(&'a self, mut state: MutexGuard<'a, State>, input: Input) {
         let Some(this) = self.this.upgrade() else { return };
-        let Some(mut driver) = state.driver.take() else { return };
-        let mut inputs = VecDeque::new();
-        while !state.inputs.is_empty() {
-            std::mem::swap(&mut inputs, &mut state.inputs);
-            drop(state);
-            let goes_on = driver.turn(&mut inputs, &this);
+        let Some(mut driver) = state.driver.take() else { return state.inputs.push_back(input) };
+        prefetch(&*driver);
+        drop(state);
+        let mut goes_on = driver.turn([input], &this);
+        while goes_on {
             state = self.state.lock();
-            if !goes_on {
-                state.ended = true;
-                state.window.ended = true;
-                let unhandled = std::mem::take(&mut state.inputs);
-                // Destructors of inputs may call the writer.
-                drop(state);
-                drop((unhandled, driver));
+            if state.inputs.is_empty() {
+                state.driver = Some(driver);
                 return;
             }
+            let inputs = std::mem::take(&mut state.inputs);
+            drop(state);
+            goes_on = driver.turn(inputs, &this);
         }
-        state.inputs = inputs;
-        state.driver = Some(driver);
+        state = self.state.lock();
+        state.ended = true;
+        state.window.ended = true;
+        let unhandled = std::mem::take(&mut state.inputs);
+        // Destructors of inputs may call the writer.
+        drop(state);
+        drop((unhandled, driver));
     }
 }
 

@@ -38,7 +38,7 @@ const NO_TRANSACTIONS: &str = "a non-persistent topic has no transactions";
 struct TransientTopic {
     shared: Arc<TopicShared>,
     runtime: Runtime,
-    config: BrokerConfig,
+    config: Arc<BrokerConfig>,
     policies: TopicPolicies,
     metadata: Metadata,
     names: Arc<ProducerNames>,
@@ -78,12 +78,11 @@ pub(super) async fn load(
         }
     }
     let (sender, receiver) = mailbox(MAILBOX_MAX);
-    let execution = sender.clone();
+    let executor = Arc::new(sender.clone());
     let shared = Arc::new(TopicShared {
         name: name.clone(),
         mailbox: sender,
-        // Bounded by `pending_max`. If the task is gone, it has closed all sinks.
-        execute: Box::new(move |command| drop(execution.send_unbounded(command))),
+        executor,
         pending: AtomicUsize::new(0),
         pending_max: context.config.topic_pending_max,
         tenant: context.quotas.of(&name.namespace().tenant),
@@ -100,7 +99,7 @@ pub(super) async fn load(
         policies: TopicPolicies::new(Arc::clone(&context.policies), name.clone()),
         shared,
         runtime: context.runtime.clone(),
-        config: context.config.clone(),
+        config: Arc::clone(&context.config),
         metadata: Arc::clone(&context.metadata),
         names,
         producers: Producers::default(),

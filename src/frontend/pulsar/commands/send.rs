@@ -11,6 +11,7 @@ use crate::domain::WallTime;
 use crate::frontend::pulsar::connection::{Connection, ConnectionEnd, PublishBatches, Refusal};
 use crate::pulsar_protocol::{EntryError, EntryInfo, inspect_entry, proto};
 use crate::reached;
+use crate::runtime::prefetch;
 use crate::traces::PublishTrace;
 
 use proto::ServerError;
@@ -29,6 +30,7 @@ pub(in crate::frontend::pulsar) fn handle(
         }
         return Err(ConnectionEnd::Violation("a SEND to an unknown producer"));
     };
+    prefetch(&*open.sink);
     let numbers = (command.sequence_id, command.highest_sequence_id);
     match inspect(connection, command, payload) {
         Ok(facts) => {

@@ -14,7 +14,7 @@ use crate::domain::{EntryId, LedgerId, Position};
 use crate::frontend::pulsar::error_map;
 use crate::pulsar_protocol::proto::{self, ServerError};
 use crate::pulsar_protocol::{Command, encode_command, encode_send_receipt};
-use crate::runtime::{Mutex, MutexGuard, Tasks};
+use crate::runtime::{Mutex, MutexGuard, Tasks, prefetch_queue};
 use crate::traces::PublishTrace;
 use crate::{invariant, reached};
 
@@ -128,6 +128,7 @@ impl PublishSink {
         if state.closed || state.is_cut {
             return false;
         }
+        prefetch_queue(&mut state.pending);
         self.in_flight.add(bytes);
         let is_refused = refusal.is_some();
         state.is_cut = refusal.as_ref().is_some_and(|one| one.error == ServerError::ChecksumError);

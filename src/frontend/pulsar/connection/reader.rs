@@ -40,7 +40,8 @@ impl PublishBatches {
 
     /// Passes all batches to the broker.
     pub(in crate::frontend::pulsar) fn publish(&mut self) {
-        while let Some((_, (open, publishes))) = self.by_producer.pop_first() {
+        self.by_producer.values().for_each(|(open, _)| open.producer.prefetch());
+        for (open, publishes) in std::mem::take(&mut self.by_producer).into_values() {
             if !publishes.is_empty() {
                 open.producer.publish(publishes);
             }

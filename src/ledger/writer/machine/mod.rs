@@ -15,6 +15,7 @@ use bytes::Bytes;
 use crate::domain::{AddAnswer, AddError, BookieId, Entry, EntryId, Instant};
 use crate::ledger::WriterEnd;
 use crate::ledger::ensemble::{Member, Striping};
+use crate::runtime::{prefetch, prefetch_queue};
 use crate::{invariant, reached};
 
 mod effect;
@@ -118,6 +119,11 @@ impl WriterMachine {
     /// Returns whether an ensemble change is in progress.
     pub fn is_changing(&self) -> bool {
         self.changing.is_some()
+    }
+
+    pub fn prefetch(&mut self) {
+        prefetch(&self.members[..]);
+        prefetch_queue(&mut self.sent);
     }
 
     /// Takes a payload as the next entry.

@@ -25,7 +25,7 @@ impl WriterMachine {
             self.confirmed
         );
         let first = self.sent.len();
-        for (payload, appended_at) in self.queued.drain(..) {
+        for (payload, appended_at) in std::mem::take(&mut self.queued) {
             let id = EntryId(self.sent_first.0 + self.sent.len() as i64);
             self.sealed_length += payload.len() as u64;
             let entry =
