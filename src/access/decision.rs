@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::permissions::{Action, Permissions};
+use super::permissions::{Action, Permissions, SubscriptionAuthMode};
 use super::principal::Principal;
 
 /// The right that an operation needs. Every command, route and method names one.
@@ -32,6 +32,7 @@ pub struct Grants<'a> {
     pub topic: Option<&'a Permissions>,
     /// The subscription that the operation is about.
     pub subscription: Option<&'a str>,
+    pub subscription_mode: Option<SubscriptionAuthMode>,
 }
 
 /// The reason an operation was refused.
@@ -70,11 +71,17 @@ pub fn decide(
     Err(Denied(format!("{principal} {missing}")))
 }
 
-/// Checks the roles of the subscription, if it has some.
+/// Checks the name of the subscription, and its roles if it has some.
 fn consume(principal: &Principal, grants: Grants<'_>) -> Result<(), Denied> {
     let Some(name) = grants.subscription else { return Ok(()) };
+    let role = principal.role();
+    if grants.subscription_mode == Some(SubscriptionAuthMode::Prefix) && !name.starts_with(role) {
+        return Err(Denied(format!(
+            "The subscription name needs to be prefixed by the authentication role, like {role}-xxxx"
+        )));
+    }
     let roles = grants.namespace.and_then(|namespace| namespace.subscriptions.get(name));
-    match roles.filter(|roles| !roles.is_empty() && !roles.contains(principal.role())) {
+    match roles.filter(|roles| !roles.is_empty() && !roles.contains(role)) {
         Some(_) => Err(Denied(format!("{principal} is not permitted to use subscription {name}"))),
         None => Ok(()),
     }

@@ -27,7 +27,7 @@ pub use credentials::{Authorization, Credentials, LoginError};
 pub use decision::{Denied, Grants, Right, decide};
 pub use gate::Gate;
 pub use issuers::IssuerConfig;
-pub use permissions::{Action, Permissions};
+pub use permissions::{Action, Permissions, SubscriptionAuthMode};
 pub use principal::Principal;
 pub use resource::Resource;
 pub use revocations::{revoke_role, revoke_token};

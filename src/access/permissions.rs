@@ -17,6 +17,15 @@ pub enum Action {
     Packages,
 }
 
+/// The rule for the names of the subscriptions that a role may use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SubscriptionAuthMode {
+    /// Any name.
+    None,
+    /// Names that begin with the role.
+    Prefix,
+}
+
 /// The permissions granted on one namespace or topic, with Pulsar's JSON.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Permissions {

@@ -325,6 +325,7 @@ fn each_role_has_the_rights_it_was_given_and_no_others() {
         namespace: Some(&namespace),
         topic: Some(&topic),
         subscription: None,
+        subscription_mode: None,
     };
     for (role, allowed) in [
         ("stranger", &rights[..2]),

@@ -83,6 +83,7 @@ impl Broker {
             namespace: namespace.as_ref().and_then(|policies| policies.permissions.as_ref()),
             topic: topic.as_ref().and_then(|policies| policies.permissions.as_ref()),
             subscription: resource.subscription(),
+            subscription_mode: namespace.as_ref().and_then(|policies| policies.subscription_mode),
         };
         decide(principal, is_superuser, right, grants)
             .map_err(|Denied(reason)| Denied(format!("{reason} ({resource})")))

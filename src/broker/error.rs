@@ -49,6 +49,8 @@ pub enum BrokerError {
     OverQuota { tenant: String, what: Limited, limit: u64 },
     #[error("Topic was already terminated: {0}")]
     Terminated(TopicName),
+    #[error("Encryption is required in {0}")]
+    EncryptionRequired(TopicName),
     /// Another producer has exclusive access.
     #[error("producer fenced: {0}")]
     ProducerFenced(String),

@@ -48,6 +48,8 @@ pub struct ProducerOptions {
     pub access: AccessMode,
     /// The epoch that the producer got with its exclusive access, if it connects again.
     pub topic_epoch: Option<u64>,
+    /// True if the producer says that it encrypts its messages.
+    pub encrypts: bool,
     pub metadata: Vec<(String, String)>,
     pub connection: ConnectionInfo,
 }
@@ -61,6 +63,7 @@ impl ProducerOptions {
             epoch: 0,
             access: AccessMode::Shared,
             topic_epoch: None,
+            encrypts: false,
             metadata: Vec::new(),
             connection,
         }
@@ -124,6 +127,12 @@ pub enum PublishError {
     /// The producer was closed or fenced. Not stored.
     #[error("the producer is closed")]
     ProducerClosed,
+    /// The entry is larger than the topic's policy allows. Not stored.
+    #[error("Exceed maximum message size of the topic, {0} bytes")]
+    TooLarge(u32),
+    /// The namespace requires encryption. Not stored.
+    #[error("Messages must be encrypted")]
+    NotEncrypted,
     /// The topic's queue is full. Not stored; the client may retry later.
     #[error("too many messages are pending on the topic")]
     TooManyPending,

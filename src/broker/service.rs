@@ -199,6 +199,11 @@ impl Broker {
         self.ownership.release(bundle).await
     }
 
+    /// Returns the bundles of the broker with this HTTP address, if it is registered.
+    pub async fn owned_by(&self, http: &str) -> Result<Option<Vec<Bundle>>, BrokerError> {
+        self.ownership.owned_by(http).await
+    }
+
     /// Returns every registered broker, in the order of their starts.
     pub async fn brokers(&self) -> Result<Vec<BrokerRecord>, BrokerError> {
         let brokers = self.ownership.brokers().await?;

@@ -32,18 +32,25 @@ pub enum ClientError {
 }
 
 impl ClientError {
+    /// Returns whether the topic takes only encrypted messages, which this client cannot send. Pulsar has
+    /// no code of its own for it.
+    pub fn needs_encryption(&self) -> bool {
+        matches!(self, Self::Refused { message, .. } if message.starts_with("Encryption is required"))
+    }
+
     /// Returns whether the broker asked for a retry.
-    pub const fn is_not_ready(&self) -> bool {
+    pub fn is_not_ready(&self) -> bool {
         matches!(
             self,
             Self::Refused { code: ServerError::ServiceNotReady | ServerError::MetadataError, .. }
-        )
+        ) && !self.needs_encryption()
     }
 
     /// Returns whether a retry may succeed.
     pub fn is_transient(&self) -> bool {
         match self {
             Self::Connect { .. } | Self::Disconnected(_) | Self::Elapsed { .. } => true,
+            Self::Refused { .. } if self.needs_encryption() => false,
             Self::Refused { code, .. } => matches!(
                 code,
                 ServerError::ServiceNotReady

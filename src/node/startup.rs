@@ -234,6 +234,7 @@ async fn start_admin(
         gate: Arc::clone(&config.broker.gate),
         tls: config.tls_port(&config.http, config.tls.http_port, tls),
         tunnel: config.pulsar_frontend.tunnel,
+        message_bytes_max: config.pulsar_frontend.message_bytes_max,
         budget: budget.clone(),
         ..AdminConfig::new(&address, &config.broker.cluster)
     };

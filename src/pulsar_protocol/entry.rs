@@ -37,6 +37,7 @@ const PUBLISH_TIME: u32 = 3;
 const PROPERTIES: u32 = 4;
 const PARTITION_KEY: u32 = 6;
 const MESSAGES_IN_BATCH: u32 = 11;
+const ENCRYPTION_KEYS: u32 = 13;
 const PARTITION_KEY_IS_BASE64: u32 = 17;
 const ORDERING_KEY: u32 = 18;
 const DELIVER_AT: u32 = 19;
@@ -240,6 +241,12 @@ pub fn property_of_entry<'a>(stored: &'a [u8], name: &str) -> Option<&'a [u8]> {
         let field = |wanted| texts(pair).find(|(tag, _)| *tag == wanted).map(|(_, text)| text);
         field(1).filter(|key| *key == name.as_bytes()).and_then(|_| field(2))
     })
+}
+
+/// Returns whether a stored entry has encryption keys. Only their owners could check its payload.
+pub fn is_entry_encrypted(stored: &[u8]) -> bool {
+    metadata_of(stored)
+        .is_some_and(|metadata| texts(metadata).any(|(tag, _)| tag == ENCRYPTION_KEYS))
 }
 
 /// Returns the length-delimited fields of a message up to its first error.

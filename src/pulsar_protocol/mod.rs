@@ -20,7 +20,8 @@ pub use encode::{
 };
 pub use entry::{
     ENTRY_MESSAGES_MAX, EntryError, EntryInfo, EntryParts, EntryProducer, entry_attributes,
-    entry_seal, inspect_entry, producer_of_entry, property_of_entry, split_entry,
+    entry_seal, inspect_entry, is_entry_encrypted, producer_of_entry, property_of_entry,
+    split_entry,
 };
 pub use frame::{
     FRAME_PADDING, Frame, FrameError, MAX_MESSAGE_SIZE_DEFAULT, missing_bytes, next_frame,

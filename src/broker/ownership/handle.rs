@@ -13,7 +13,7 @@ use super::load::{LoadFigures, choose};
 use super::load_meter::LoadMeter;
 use super::machine::Answer;
 use super::namespaces::Namespaces;
-use super::record::{BrokerAddresses, BrokerInstance, BrokerRecord, OwnershipRecord};
+use super::record::{BrokerAddresses, BrokerInstance, BrokerRecord, OwnershipRecord, bundles_of};
 use super::registration::{self, Registration};
 use super::shedding::Shedder;
 use crate::broker::config::OwnershipConfig;
@@ -293,6 +293,18 @@ impl Ownership {
     ) -> Result<Vec<(BrokerInstance, BrokerRecord)>, BrokerError> {
         let brokers = registration::brokers(&self.metadata).await?;
         Ok(brokers.into_iter().map(|(instance, record, _)| (instance, record)).collect())
+    }
+
+    /// Returns the bundles of the newest broker with this HTTP address, if one is registered.
+    pub(in crate::broker) async fn owned_by(
+        &self,
+        http: &str,
+    ) -> Result<Option<Vec<Bundle>>, BrokerError> {
+        let brokers = self.brokers().await?;
+        match brokers.iter().rfind(|(_, record)| record.addresses.http == http) {
+            Some((instance, _)) => bundles_of(&self.metadata, *instance).await.map(Some),
+            None => Ok(None),
+        }
     }
 
     /// Releases a bundle if this broker holds it, after closing its topics.

@@ -24,6 +24,8 @@ pub(super) const OWNERSHIP_PREFIX: &str = "/ownership/";
 pub(in crate::broker) const BUNDLES_PREFIX: &str = "/bundles/";
 
 const FORMAT: u32 = 1;
+/// Ownership records read together.
+const PAGE: usize = 200;
 
 /// One start of a broker: a number from the cluster's counter, unique to that start. A restarted
 /// broker is another instance.
@@ -148,6 +150,28 @@ impl OwnershipRecord {
             return Err(format!("ownership record of format {}", record.format));
         }
         Ok(record)
+    }
+}
+
+/// Returns the bundles whose records name this owner.
+pub(super) async fn bundles_of(
+    metadata: &Metadata,
+    owner: BrokerInstance,
+) -> Result<Vec<Bundle>, BrokerError> {
+    let mut bundles = Vec::new();
+    let mut after: Option<String> = None;
+    loop {
+        let page = metadata.list(OWNERSHIP_PREFIX, after.as_deref(), PAGE).await?;
+        if page.is_empty() {
+            return Ok(bundles);
+        }
+        for (key, found) in page {
+            let record = OwnershipRecord::decode(&found.value).map_err(BrokerError::Metadata)?;
+            if record.owner == Some(owner) {
+                bundles.extend(OwnershipRecord::bundle_of_key(&key));
+            }
+            after = Some(key);
+        }
     }
 }
 

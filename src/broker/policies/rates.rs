@@ -31,6 +31,19 @@ pub struct PublishRate {
     pub bytes: i64,
 }
 
+/// The number of times that a consumer may subscribe per period. −1 and 0 are no limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SubscribeRate {
+    #[serde(rename = "subscribeThrottlingRatePerConsumer", default = "no_limit")]
+    pub times: i64,
+    #[serde(rename = "ratePeriodInSecond", default = "thirty")]
+    pub seconds: u32,
+}
+
+const fn thirty() -> u32 {
+    30
+}
+
 const fn no_limit() -> i64 {
     -1
 }
@@ -64,6 +77,12 @@ impl Policies {
     /// Returns the limit of the deliveries of each subscription.
     pub(in crate::broker) fn subscription_dispatch_rate(&self) -> Option<Rate> {
         of_dispatch(self.subscription_dispatch_rate)
+    }
+
+    /// Returns the number of times that a consumer may subscribe, and the period.
+    pub(in crate::broker) fn subscribe_rate(&self) -> Option<(u64, Duration)> {
+        let rate = self.subscribe_rate?;
+        Some((limit(rate.times)?, Duration::from_secs(u64::from(rate.seconds.max(1)))))
     }
 
     /// Returns the limit of the messages accepted by a topic.

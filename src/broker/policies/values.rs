@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::rates::{DispatchRate, PublishRate};
+use super::rates::{DispatchRate, PublishRate, SubscribeRate};
 use super::storage::{BacklogQuota, InactiveTopics, Persistence, Retention};
-use crate::access::Permissions;
+use crate::access::{Permissions, SubscriptionAuthMode};
 use crate::broker::schema::{CompatibilityStrategy, SchemaRules};
 
 /// Defines [`Policies`]: each policy with its documentation, its name in JSON and its type.
@@ -69,6 +69,12 @@ policies! {
     subscription_dispatch_rate as "subscriptionDispatchRate": DispatchRate,
     /// The rate at which a topic accepts messages.
     publish_rate as "publishMaxMessageRate": PublishRate,
+    /// The rate at which each consumer may subscribe to a topic.
+    subscribe_rate as "clusterSubscribeRate": SubscribeRate,
+    /// The size of an entry with its metadata, in bytes; 0 for no limit.
+    message_bytes_max as "maxMessageSize": u32,
+    /// True if producers must encrypt their messages.
+    encryption_required as "encryption_required": bool,
     /// Messages that a consumer of a Shared or Key_Shared subscription may hold unacknowledged; 0 for no
     /// limit.
     unacked_per_consumer_max as "max_unacked_messages_per_consumer": u32,
@@ -87,6 +93,10 @@ policies! {
     schema_enforced as "schema_validation_enforced": bool,
     /// True if a message that its producer repeats is stored once.
     deduplication as "deduplicationEnabled": bool,
+    /// Time after which deduplication stores its next snapshot, in seconds; 0 for never by time.
+    snapshot_interval as "deduplicationSnapshotIntervalSeconds": u32,
+    /// The rule for the names of the subscriptions that a role may use.
+    subscription_mode as "subscription_auth_mode": SubscriptionAuthMode,
     /// The roles that may use the namespace or topic.
     permissions as "auth_policies": Permissions,
     /// Free text for the users of the namespace or topic.

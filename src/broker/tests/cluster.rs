@@ -86,6 +86,7 @@ pub(super) fn producer_options(name: Option<&str>) -> ProducerOptions {
         epoch: 0,
         access: AccessMode::Shared,
         topic_epoch: None,
+        encrypts: false,
         metadata: Vec::new(),
         connection: ConnectionInfo::default(),
     }

@@ -9,6 +9,7 @@ mod compaction;
 mod deduplication;
 mod delays;
 mod lifecycle;
+mod policies;
 mod publishing;
 mod quotas;
 mod sharing;

@@ -127,16 +127,22 @@ impl TopicTask {
         }
     }
 
-    /// Stores a snapshot if enough entries were stored since the last one, or `at_once` if there were
-    /// any: they are kept until then. Called when the outcomes of all committed entries are taken.
-    pub(super) fn store_snapshot(&mut self, at_once: bool) {
+    /// Stores a snapshot if enough entries were stored since the last one, or in the upkeep if there were
+    /// any and the policy's interval is over: they are kept until then. Called when the outcomes of all
+    /// committed entries are taken.
+    pub(super) fn store_snapshot(&mut self, is_upkeep: bool) {
         let Some(own) = &mut self.deduplication else { return };
         let producers = &self.producers;
-        if at_once {
+        if is_upkeep {
             own.states.note_connected(self.now, |name| producers.is_connected(name));
         }
         let enough = SNAPSHOT_ENTRIES + SNAPSHOT_ENTRIES_OF_PRODUCER * own.states.len() as u64;
-        if own.snapshots.is_due(at_once, enough, u64::MAX) {
+        let is_over = |seconds: u32| {
+            seconds > 0 && self.now.since(own.snapshot_at).as_secs() >= u64::from(seconds)
+        };
+        let is_time = is_upkeep && self.policies.snapshot_interval.is_none_or(is_over);
+        if own.snapshots.is_due(is_time, enough, u64::MAX) {
+            own.snapshot_at = self.now;
             own.states.forget_old(self.now, |name| producers.is_connected(name));
             let end = self.ledger.last_confirmed();
             let stored = own.snapshots.store(end, own.states.snapshot());

@@ -17,6 +17,8 @@ use crate::reached;
 pub(super) struct Deduplication {
     pub(super) states: ProducerStates,
     pub(super) snapshots: Snapshots,
+    /// The time of the last snapshot, or of the start.
+    pub(super) snapshot_at: Instant,
 }
 
 impl Derived for Deduplication {
@@ -47,7 +49,7 @@ impl Deduplication {
         now: Instant,
     ) -> Result<Self, ManagedLedgerError> {
         let (snapshots, content) = Snapshots::open(ledger, StateName::Producers).await?;
-        Ok(Self { states: ProducerStates::restore(&content, now), snapshots })
+        Ok(Self { states: ProducerStates::restore(&content, now), snapshots, snapshot_at: now })
     }
 
     /// Deletes the stored state of a topic whose deduplication has ended.

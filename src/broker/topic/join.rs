@@ -7,6 +7,7 @@ use super::access::{Decision, EPOCH_PROPERTY, Situation, decide};
 use super::command::ProducerRequest;
 use super::handle::{Producer, ProducerShared};
 use super::job::Finished;
+use super::message_rules::MessageRules;
 use super::producers::ConnectedProducer;
 use super::subscribe::check_name;
 use super::task::TopicTask;
@@ -36,6 +37,7 @@ impl TopicTask {
         if self.closing.is_some() {
             return Err(BrokerError::NotReady("the topic is closing".to_owned()));
         }
+        MessageRules::of(&self.policies, &self.shared.name).check_producer(options)?;
         let name = options.name.get_or_insert_with(|| self.names.next());
         check_name("producer", name, self.config.name_bytes_max)?;
         self.check_producer_limit(name)?;

@@ -178,8 +178,19 @@ impl Producers {
 
     /// Closes every connected producer after the outcomes of its pending entries.
     pub(super) fn dismiss_all(&mut self, reason: &CloseReason) {
+        self.dismiss_if(|_| true, reason);
+    }
+
+    /// Closes some connected producers after the outcomes of their pending entries.
+    pub(super) fn dismiss_if(
+        &mut self,
+        is_meant: impl Fn(&ProducerOptions) -> bool,
+        reason: &CloseReason,
+    ) {
         for key in self.by_name.values().copied().collect::<Vec<_>>() {
-            self.dismiss(key, reason.clone());
+            if self.get(key).is_some_and(|producer| is_meant(&producer.options)) {
+                self.dismiss(key, reason.clone());
+            }
         }
     }
 

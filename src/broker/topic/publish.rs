@@ -4,15 +4,37 @@
 use std::sync::atomic::Ordering;
 
 use super::job::Finished;
+use super::message_rules::MessageRules;
 use super::task::TopicTask;
 use super::transactions::State;
 use crate::broker::managed_ledger::machine::{AppendOutcome, NewEntry};
-use crate::broker::messages::{ProducerKey, Publish, PublishError};
+use crate::broker::messages::{CloseReason, ProducerKey, Publish, PublishError};
 use crate::broker::topic_state::{StateError, StateName};
 use crate::{invariant, reached};
 
 impl TopicTask {
-    pub(super) fn publish(&mut self, key: ProducerKey, entries: Vec<Publish>, admitted: bool) {
+    pub(super) fn publish(&mut self, key: ProducerKey, mut entries: Vec<Publish>, admitted: bool) {
+        let rules = MessageRules::of(&self.policies, &self.shared.name);
+        let Some((place, error)) = rules.first_refused(&entries).filter(|_| admitted) else {
+            return self.take_entries(key, entries, admitted, None);
+        };
+        let later = entries.split_off(place + 1);
+        let refused = entries.split_off(place);
+        self.take_entries(key, entries, admitted, None);
+        self.take_entries(key, refused, admitted, Some(error));
+        // The client sends later entries again, so they must not be stored now.
+        self.producers.dismiss(key, CloseReason::TopicMoved);
+        self.take_entries(key, later, admitted, None);
+    }
+
+    /// Queues entries, each with the reason not to store it if there is one.
+    fn take_entries(
+        &mut self,
+        key: ProducerKey,
+        entries: Vec<Publish>,
+        admitted: bool,
+        broken_rule: Option<PublishError>,
+    ) {
         let terminated = self.is_terminated();
         let Some(producer) = self.producers.get_mut(key) else {
             // The sink was closed, so no outcome may follow.
@@ -30,7 +52,7 @@ impl TopicTask {
             reached!("topic: publish refused, too many pending");
             Some(PublishError::TooManyPending)
         } else {
-            None
+            broken_rule
         };
         let Some(deduplication) = &mut self.deduplication else {
             let entry = |publish| NewEntry { producer: key, publish, refused: refused.clone() };

@@ -31,7 +31,8 @@ impl TopicTask {
     /// Adds a consumer. Consumers of a stored subscription join only after an ownership check,
     /// because this broker does not know what was acknowledged at a newer owner.
     pub(super) fn subscribe(&mut self, request: SubscribeRequest) {
-        if let Err(error) = self.check_subscribe(&request.options) {
+        let admitted = self.throttle.subscribe.admit(&self.policies, &request.options, self.now);
+        if let Err(error) = admitted.and_then(|()| self.check_subscribe(&request.options)) {
             let _ = request.reply.send(Err(error));
             return;
         }

@@ -11,6 +11,7 @@ use super::delays::Delays;
 use super::handle::TopicShared;
 use super::job::{Finished, Job};
 use super::load::dispatch_options;
+use super::message_rules::MessageRules;
 use super::producers::{ProducerNames, Producers};
 use super::read::PendingReads;
 use super::storing::Storing;
@@ -181,6 +182,8 @@ impl TopicTask {
         self.wall = self.runtime.clock.wall();
         if self.policies.refresh() {
             self.apply_rates();
+            MessageRules::of(&self.policies, &self.shared.name)
+                .dismiss_refused(&mut self.producers);
             let options = dispatch_options(&self.config, &self.policies, &self.shared.name);
             self.drive_all(&Event::Options(options));
             self.follow_deduplication_policy();

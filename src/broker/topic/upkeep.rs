@@ -56,6 +56,7 @@ impl TopicTask {
                 subscription.used_at = self.now;
             }
         }
+        self.throttle.subscribe.forget_old(&self.policies, self.now);
         self.store_transactions(true);
         self.survey_acknowledging();
         let has_old = !self.old_transactions().is_empty();

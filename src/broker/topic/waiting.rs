@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use super::subscribe_rate::SubscribeAttempts;
 use crate::broker::managed_ledger::machine::NewEntry;
 use crate::broker::messages::ProducerKey;
 use crate::broker::rate_limit::RateLimit;
@@ -12,6 +13,7 @@ use crate::domain::Instant;
 pub(super) struct Throttle {
     pub(super) publish: RateLimit,
     pub(super) dispatch: RateLimit,
+    pub(super) subscribe: SubscribeAttempts,
     /// Waiting entries, each with the time from which the tenant's quota admits it.
     pub(super) held: VecDeque<(Instant, NewEntry)>,
     pub(super) held_of: BTreeMap<ProducerKey, usize>,

@@ -100,6 +100,14 @@ pub(super) fn publish_rate(values: &Values) -> Value {
     )
 }
 
+pub(super) fn subscribe_rate(values: &Values) -> Value {
+    let mut body = limits(values, &[("subscribeThrottlingRatePerConsumer", "subscribe-rate")]);
+    if let Some(seconds) = values.get("subscribe-rate-period") {
+        body["ratePeriodInSecond"] = seconds.clone();
+    }
+    body
+}
+
 /// Returns the elements of an argument that are separated by commas.
 pub(super) fn list(values: &Values, name: &str) -> Value {
     let text = values.get(name).and_then(Value::as_str).unwrap_or_default();
@@ -146,6 +154,12 @@ pub(super) const PUBLISH: &[Argument] = &[
     optional("msg-publish-rate", 'm', Kind::Number, "Messages per second"),
     optional("byte-publish-rate", 'b', Kind::Bytes, "Bytes per second"),
 ];
+pub(super) const SUBSCRIBE_RATE: Argument =
+    option("subscribe-rate", 'r', Kind::Number, "Times per period; -1: without a limit");
+pub(super) const SUBSCRIBE_PERIOD: Argument =
+    optional("subscribe-rate-period", 'p', Kind::Number, "Period in seconds; 30 if left out");
+pub(super) const INTERVAL: Argument =
+    option("interval", 'i', Kind::Number, "Seconds; 0: by the number of messages only");
 pub(super) const COUNT: Argument =
     option("count", 'c', Kind::Number, "Largest number; 0: without a limit");
 

@@ -4,9 +4,9 @@ use http::Method;
 use serde_json::json;
 
 use super::arguments::{
-    ACTIONS, COUNT, FORCE, LIMIT, LIMIT_TIME, NAMESPACE, QUOTA, REACTION, ROLE, SIZE, SUBSCRIPTION,
-    TENANT, THRESHOLD, TIME, TTL, TYPE, list, option, optional, quota, retention, tenant_quota,
-    verbs,
+    ACTIONS, COUNT, FORCE, INTERVAL, LIMIT, LIMIT_TIME, NAMESPACE, QUOTA, REACTION, ROLE, SIZE,
+    SUBSCRIBE_PERIOD, SUBSCRIBE_RATE, SUBSCRIPTION, TENANT, THRESHOLD, TIME, TTL, TYPE, list,
+    option, optional, place, quota, retention, subscribe_rate, tenant_quota, verbs,
 };
 use super::verbs::{Argument, Body, Kind, Noun, Values, Verb};
 
@@ -107,6 +107,14 @@ impl Noun for Namespaces {
         const BUNDLES: Argument = optional("bundles", 'b', Kind::Number, "Number of bundles");
         const ROLES: Argument =
             option("roles", 'r', Kind::Text, "Names of roles, separated by commas");
+        const DISABLE: Argument = place("disable", Kind::Flag, "Stop requiring it");
+        const ENABLE: Argument = place("enable", Kind::Flag, "Require it; the default");
+        const MODE: Argument = option(
+            "subscription-auth-mode",
+            'm',
+            Kind::Text,
+            "Prefix (begin with the role) or None",
+        );
         let (get, set, put, delete) = (Method::GET, Method::POST, Method::PUT, Method::DELETE);
         let created =
             |values: &Values| json!({ "bundles": { "numBundles": values.get("bundles") } });
@@ -270,6 +278,86 @@ impl Noun for Namespaces {
                 delete.clone(),
                 "namespaces/{namespace}/retention",
                 Body::None,
+            ),
+            (
+                "get-subscribe-rate",
+                "Print the limit of how often a consumer subscribes",
+                &[NAMESPACE],
+                get.clone(),
+                "namespaces/{namespace}/subscribeRate",
+                Body::None,
+            ),
+            (
+                "set-subscribe-rate",
+                "Set the limit of how often a consumer subscribes",
+                &[NAMESPACE, SUBSCRIBE_RATE, SUBSCRIBE_PERIOD],
+                set.clone(),
+                "namespaces/{namespace}/subscribeRate",
+                Body::Made(subscribe_rate),
+            ),
+            (
+                "remove-subscribe-rate",
+                "Remove the limit of how often a consumer subscribes",
+                &[NAMESPACE],
+                delete.clone(),
+                "namespaces/{namespace}/subscribeRate",
+                Body::None,
+            ),
+            (
+                "get-deduplication-snapshot-interval",
+                "Print the time between snapshots of deduplication",
+                &[NAMESPACE],
+                get.clone(),
+                "namespaces/{namespace}/deduplicationSnapshotInterval",
+                Body::None,
+            ),
+            (
+                "set-deduplication-snapshot-interval",
+                "Set the time between snapshots of deduplication",
+                &[NAMESPACE, INTERVAL],
+                set.clone(),
+                "namespaces/{namespace}/deduplicationSnapshotInterval",
+                Body::Of("interval"),
+            ),
+            (
+                "remove-deduplication-snapshot-interval",
+                "Remove the time between snapshots of deduplication",
+                &[NAMESPACE],
+                delete.clone(),
+                "namespaces/{namespace}/deduplicationSnapshotInterval",
+                Body::None,
+            ),
+            (
+                "get-encryption-required",
+                "Print whether producers must encrypt",
+                &[NAMESPACE],
+                get.clone(),
+                "namespaces/{namespace}/encryptionRequired",
+                Body::None,
+            ),
+            (
+                "set-encryption-required",
+                "Set whether producers must encrypt",
+                &[NAMESPACE, ENABLE, DISABLE],
+                set.clone(),
+                "namespaces/{namespace}/encryptionRequired",
+                Body::Made(|values| json!(values["enable"] == true || values["disable"] == false)),
+            ),
+            (
+                "get-subscription-auth-mode",
+                "Print the rule for names of subscriptions",
+                &[NAMESPACE],
+                get.clone(),
+                "namespaces/{namespace}/subscriptionAuthMode",
+                Body::None,
+            ),
+            (
+                "set-subscription-auth-mode",
+                "Set the rule for names of subscriptions",
+                &[NAMESPACE, MODE],
+                set.clone(),
+                "namespaces/{namespace}/subscriptionAuthMode",
+                Body::Of("subscription-auth-mode"),
             ),
             (
                 "get-backlog-quotas",

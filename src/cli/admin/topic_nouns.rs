@@ -3,9 +3,10 @@
 use http::Method;
 
 use super::arguments::{
-    ACTIONS, DISPATCH, FORCE, LIMIT, LIMIT_TIME, NAMESPACE, PARTITIONS, PUBLISH, REACTION, ROLE,
-    SIZE, SUBSCRIPTION, THRESHOLD, TIME, TOPIC, TTL, TYPE, dispatch_rate, list, option, place,
-    publish_rate, quota, retention, verbs,
+    ACTIONS, DISPATCH, FORCE, INTERVAL, LIMIT, LIMIT_TIME, NAMESPACE, PARTITIONS, PUBLISH,
+    REACTION, ROLE, SIZE, SUBSCRIBE_PERIOD, SUBSCRIBE_RATE, SUBSCRIPTION, THRESHOLD, TIME, TOPIC,
+    TTL, TYPE, dispatch_rate, list, option, place, publish_rate, quota, retention, subscribe_rate,
+    verbs,
 };
 use super::verbs::{Argument, Body, Kind, Noun, Verb};
 
@@ -14,6 +15,8 @@ pub(super) struct Topics;
 
 impl Noun for Topics {
     fn verbs() -> Vec<Verb> {
+        const MESSAGE_SIZE: Argument =
+            option("max-message-size", 'm', Kind::Bytes, "Largest size; 0: that of the broker");
         let (get, set, put, delete) = (Method::GET, Method::POST, Method::PUT, Method::DELETE);
         verbs(vec![
             (
@@ -262,6 +265,78 @@ impl Noun for Topics {
                 &[TOPIC],
                 delete.clone(),
                 "{topic}/dispatchRate",
+                Body::None,
+            ),
+            (
+                "get-subscribe-rate",
+                "Print the limit of how often a consumer subscribes",
+                &[TOPIC],
+                get.clone(),
+                "{topic}/subscribeRate",
+                Body::None,
+            ),
+            (
+                "set-subscribe-rate",
+                "Set the limit of how often a consumer subscribes",
+                &[TOPIC, SUBSCRIBE_RATE, SUBSCRIBE_PERIOD],
+                set.clone(),
+                "{topic}/subscribeRate",
+                Body::Made(subscribe_rate),
+            ),
+            (
+                "remove-subscribe-rate",
+                "Remove the limit of how often a consumer subscribes",
+                &[TOPIC],
+                delete.clone(),
+                "{topic}/subscribeRate",
+                Body::None,
+            ),
+            (
+                "get-deduplication-snapshot-interval",
+                "Print the time between snapshots of deduplication",
+                &[TOPIC],
+                get.clone(),
+                "{topic}/deduplicationSnapshotInterval",
+                Body::None,
+            ),
+            (
+                "set-deduplication-snapshot-interval",
+                "Set the time between snapshots of deduplication",
+                &[TOPIC, INTERVAL],
+                set.clone(),
+                "{topic}/deduplicationSnapshotInterval",
+                Body::Of("interval"),
+            ),
+            (
+                "remove-deduplication-snapshot-interval",
+                "Remove the time between snapshots of deduplication",
+                &[TOPIC],
+                delete.clone(),
+                "{topic}/deduplicationSnapshotInterval",
+                Body::None,
+            ),
+            (
+                "get-max-message-size",
+                "Print the maximum size of a message",
+                &[TOPIC],
+                get.clone(),
+                "{topic}/maxMessageSize",
+                Body::None,
+            ),
+            (
+                "set-max-message-size",
+                "Set the maximum size of a message",
+                &[TOPIC, MESSAGE_SIZE],
+                set.clone(),
+                "{topic}/maxMessageSize",
+                Body::Of("max-message-size"),
+            ),
+            (
+                "remove-max-message-size",
+                "Remove the maximum size of a message",
+                &[TOPIC],
+                delete.clone(),
+                "{topic}/maxMessageSize",
                 Body::None,
             ),
             (

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::State;
 use serde::Serialize;
+use serde_json::{Value, json};
 
-use super::paths::ClusterPath;
+use super::paths::{BrokerPath, ClusterPath};
 use super::refusal::Refusal;
 use super::table::{DELETE, GET, POST, PUT, Table};
 use super::{AdminState, health};
@@ -47,10 +48,11 @@ pub(super) fn routes() -> Table {
             &below("internal-configuration"),
             "there is no metadata store to connect to",
         )
-        .refuse(
-            &[GET],
+        .add(
+            GET,
             &below("{cluster}/{broker}/ownedNamespaces"),
-            "not supported by this version",
+            "Lists the bundles that a broker owns",
+            owned_bundles,
         )
 }
 
@@ -111,6 +113,20 @@ async fn brokers_of(
 ) -> Result<Json<Vec<String>>, Refusal> {
     known_cluster(&state, &name)?;
     brokers(State(state)).await
+}
+
+/// Returns the bundles of a broker. No broker is reserved for a namespace, so all have the same status.
+async fn owned_bundles(
+    State(state): State<Arc<AdminState>>,
+    ClusterPath(cluster): ClusterPath,
+    BrokerPath(id): BrokerPath,
+) -> Result<Json<BTreeMap<String, Value>>, Refusal> {
+    known_cluster(&state, &cluster)?;
+    let bundles = state.broker()?.owned_by(&format!("http://{id}")).await?;
+    let bundles = bundles.ok_or_else(|| Refusal::missing(format!("there is no broker {id}")))?;
+    let status =
+        json!({ "broker_assignment": "shared", "is_controlled": false, "is_active": true });
+    Ok(Json(bundles.iter().map(|bundle| (bundle.to_string(), status.clone())).collect()))
 }
 
 /// Returns the leading broker. Seawall has no leader among brokers, but Pulsar's tools expect one,

@@ -330,7 +330,8 @@ async fn publish_one(
 
 fn refusal_of(error: PublishError) -> Refusal {
     let status = match error {
-        PublishError::Terminated => StatusCode::METHOD_NOT_ALLOWED,
+        PublishError::Terminated | PublishError::NotEncrypted => StatusCode::METHOD_NOT_ALLOWED,
+        PublishError::TooLarge(_) => StatusCode::PAYLOAD_TOO_LARGE,
         PublishError::OutcomeUnknown(_) => StatusCode::INTERNAL_SERVER_ERROR,
         _ => StatusCode::SERVICE_UNAVAILABLE,
     };

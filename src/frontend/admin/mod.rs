@@ -26,6 +26,7 @@ mod peer;
 mod permissions;
 mod policies;
 mod policy_sources;
+mod policy_table;
 mod refusal;
 mod routes;
 mod schemas;
@@ -61,6 +62,7 @@ use crate::access::Gate;
 use crate::broker::Broker;
 use crate::connection::tls::{TlsPort, listen};
 use crate::connection::{Connections, ReceiveBudget};
+use crate::pulsar_protocol::MAX_MESSAGE_SIZE_DEFAULT;
 use crate::runtime::{Listener, Runtime, Shutdown};
 use crate::telemetry::MetricSource;
 
@@ -80,6 +82,8 @@ pub struct AdminConfig {
     pub header_bytes_max: usize,
     /// The maximum size of a request body, in bytes. A longer request is answered with 413.
     pub body_bytes_max: usize,
+    /// The node's maximum message size, in bytes. A topic's cannot be set higher.
+    pub message_bytes_max: usize,
     /// The time a client has to send a request, and to read the response. Then the connection is
     /// closed, with 408 if only the body was incomplete.
     pub idle_limit: Duration,
@@ -111,6 +115,7 @@ impl AdminConfig {
             connections_max: 256,
             header_bytes_max: 64 * 1024,
             body_bytes_max: 1024 * 1024,
+            message_bytes_max: MAX_MESSAGE_SIZE_DEFAULT,
             idle_limit: Duration::from_secs(30),
             request_limit: Duration::from_secs(60),
             topic_series_max: 10_000,

@@ -65,14 +65,7 @@ pub(super) fn routes() -> Table {
 }
 
 /// Policies of namespaces that are refused.
-const LATER_POLICIES: &[&str] = &[
-    "subscribeRate",
-    "replicatorDispatchRate",
-    "encryptionRequired",
-    "subscriptionAuthMode",
-    "replication",
-    "offloadPolicies",
-];
+const LATER_POLICIES: &[&str] = &["replicatorDispatchRate", "replication", "offloadPolicies"];
 
 /// The division of a namespace into bundles.
 #[derive(Serialize)]

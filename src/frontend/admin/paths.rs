@@ -15,6 +15,9 @@ pub(crate) struct TenantPath(pub(crate) String);
 /// `{cluster}`.
 pub(crate) struct ClusterPath(pub(crate) String);
 
+/// `{broker}`, the `host:port` of its HTTP port.
+pub(crate) struct BrokerPath(pub(crate) String);
+
 /// `{bookie}`, 16 hexadecimal digits.
 pub(crate) struct BookiePath(pub(crate) BookieId);
 
@@ -217,6 +220,14 @@ impl<S: Send + Sync> FromRequestParts<S> for ClusterPath {
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Refusal> {
         Ok(Self(Named::of(parts, state).await?.get("cluster")?.to_owned()))
+    }
+}
+
+impl<S: Send + Sync> FromRequestParts<S> for BrokerPath {
+    type Rejection = Refusal;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Refusal> {
+        Ok(Self(Named::of(parts, state).await?.get("broker")?.to_owned()))
     }
 }
 

@@ -13,7 +13,7 @@ use super::AdminState;
 use super::paths::{NamespacePath, NamespaceSubscriptionPath, RolePath, TopicPath};
 use super::refusal::Refusal;
 use super::table::{DELETE, GET, POST, Table};
-use crate::access::{Action, Permissions};
+use crate::access::{Action, Permissions, SubscriptionAuthMode};
 use crate::broker::{Policies, PolicyLevel};
 
 const ACTIONS: &str = r#"["produce", "consume"]"#;
@@ -65,7 +65,7 @@ pub(super) fn topic_routes() -> Table {
 }
 
 /// Fails as a Pulsar broker without authorization does: the permissions would have no effect.
-fn require_access_control(state: &AdminState) -> Result<(), Refusal> {
+pub(super) fn require_access_control(state: &AdminState) -> Result<(), Refusal> {
     match state.config.gate.is_enabled() {
         true => Ok(()),
         false => Err(Refusal::not_implemented("Authorization is not enabled")),
@@ -76,6 +76,9 @@ fn require_access_control(state: &AdminState) -> Result<(), Refusal> {
 /// clients that do not log in.
 pub(super) fn check_initial(state: &AdminState, policies: &mut Policies) -> Result<(), Refusal> {
     const ANONYMOUS: &str = "anonymous";
+    if policies.subscription_mode == Some(SubscriptionAuthMode::Prefix) {
+        require_access_control(state)?;
+    }
     let Some(permissions) = &policies.permissions else { return Ok(()) };
     let is_restricted = permissions.roles.keys().any(|role| role != ANONYMOUS)
         || !permissions.subscriptions.is_empty();

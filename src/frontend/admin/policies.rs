@@ -12,238 +12,18 @@ use http::StatusCode;
 use serde_json::{Map, Value, json};
 
 use super::paths::{NamespacePath, Query, TopicPath};
+use super::policy_table::{
+    AUTH_MODE, ENCRYPTION, MESSAGE_SIZE, POLICIES, PROPERTIES, Policy, SCHEMA_AUTO_UPDATE,
+    SCHEMA_ENFORCED, SCHEMA_STRATEGY, SNAPSHOT_INTERVAL, TTL,
+};
 use super::refusal::Refusal;
-use super::table::{DELETE, GET, POST, PUT, Table, Verb};
-use super::{AdminState, backlog_quota};
+use super::table::{DELETE, GET, POST, Table};
+use super::{AdminState, backlog_quota, permissions};
+use crate::access::SubscriptionAuthMode;
 use crate::broker::{BrokerError, Policies, PolicyLevel};
 
-/// A policy and its paths below a namespace and below a topic. An empty path: not offered there.
-pub(super) struct Policy {
-    pub(super) field: &'static str,
-    pub(super) namespace: &'static str,
-    pub(super) topic: &'static str,
-    /// The method that sets it.
-    pub(super) write: Verb,
-    pub(super) summary: &'static str,
-    /// An example of its value.
-    pub(super) example: &'static str,
-}
-
-const TTL: &str = "message_ttl_in_seconds";
-const PROPERTIES: &str = "properties";
-const SCHEMA_STRATEGY: &str = "schema_compatibility_strategy";
-const SCHEMA_AUTO_UPDATE: &str = "is_allow_auto_update_schema";
-const DEDUPLICATION: &str = "deduplicationEnabled";
-const SCHEMA_ENFORCED: &str = "schema_validation_enforced";
 /// The strategy with which clients remove theirs.
 const UNDEFINED: &str = "UNDEFINED";
-const THRESHOLD: &str = "the size by which a topic grows before it is compacted, in bytes";
-const DISPATCH_RATE: &str = r#"{"dispatchThrottlingRateInMsg": 1000,
-    "dispatchThrottlingRateInByte": -1, "ratePeriodInSecond": 1}"#;
-
-pub(super) const POLICIES: &[Policy] = &[
-    Policy {
-        field: TTL,
-        namespace: "messageTTL",
-        topic: "messageTTL",
-        write: POST,
-        summary: "the time to live of messages, in seconds",
-        example: "3600",
-    },
-    Policy {
-        field: "retention_policies",
-        namespace: "retention",
-        topic: "retention",
-        write: POST,
-        summary: "the time and size for which acknowledged messages are kept",
-        example: r#"{"retentionTimeInMinutes": 60, "retentionSizeInMB": -1}"#,
-    },
-    Policy {
-        field: "topicDispatchRate",
-        namespace: "dispatchRate",
-        topic: "dispatchRate",
-        write: POST,
-        summary: "the rate at which messages of a topic are delivered",
-        example: DISPATCH_RATE,
-    },
-    Policy {
-        field: "subscriptionDispatchRate",
-        namespace: "subscriptionDispatchRate",
-        topic: "subscriptionDispatchRate",
-        write: POST,
-        summary: "the rate at which messages of each subscription are delivered",
-        example: DISPATCH_RATE,
-    },
-    Policy {
-        field: "publishMaxMessageRate",
-        namespace: "publishRate",
-        topic: "publishRate",
-        write: POST,
-        summary: "the rate at which a topic accepts messages",
-        example: r#"{"publishThrottlingRateInMsg": 1000, "publishThrottlingRateInByte": -1}"#,
-    },
-    Policy {
-        field: "compaction_threshold",
-        namespace: "compactionThreshold",
-        topic: "",
-        write: PUT,
-        summary: THRESHOLD,
-        example: "104857600",
-    },
-    Policy {
-        field: "compaction_threshold",
-        namespace: "",
-        topic: "compactionThreshold",
-        write: POST,
-        summary: THRESHOLD,
-        example: "104857600",
-    },
-    Policy {
-        field: "subscription_expiration_time_minutes",
-        namespace: "subscriptionExpirationTime",
-        topic: "",
-        write: POST,
-        summary: "the time without a consumer after which a subscription is deleted, in minutes",
-        example: "1440",
-    },
-    Policy {
-        field: "inactive_topic_policies",
-        namespace: "inactiveTopicPolicies",
-        topic: "inactiveTopicPolicies",
-        write: POST,
-        summary: "the deletion of topics without clients",
-        example: r#"{"inactiveTopicDeleteMode": "delete_when_no_subscriptions",
-            "maxInactiveDurationSeconds": 3600, "deleteWhileInactive": true}"#,
-    },
-    Policy {
-        field: "autoTopicCreationOverride",
-        namespace: "autoTopicCreation",
-        topic: "",
-        write: POST,
-        summary: "the creation of topics on first use",
-        example: r#"{"allowAutoTopicCreation": true, "topicType": "partitioned", "defaultNumPartitions": 4}"#,
-    },
-    Policy {
-        field: "autoSubscriptionCreationOverride",
-        namespace: "autoSubscriptionCreation",
-        topic: "autoSubscriptionCreation",
-        write: POST,
-        summary: "the creation of subscriptions on first use",
-        example: r#"{"allowAutoSubscriptionCreation": true}"#,
-    },
-    Policy {
-        field: "max_producers_per_topic",
-        namespace: "maxProducersPerTopic",
-        topic: "maxProducers",
-        write: POST,
-        summary: "the maximum number of connected producers of a topic",
-        example: "10",
-    },
-    Policy {
-        field: "max_consumers_per_topic",
-        namespace: "maxConsumersPerTopic",
-        topic: "maxConsumers",
-        write: POST,
-        summary: "the maximum number of connected consumers of a topic",
-        example: "10",
-    },
-    Policy {
-        field: "max_consumers_per_subscription",
-        namespace: "maxConsumersPerSubscription",
-        topic: "maxConsumersPerSubscription",
-        write: POST,
-        summary: "the maximum number of connected consumers of a subscription",
-        example: "10",
-    },
-    Policy {
-        field: "max_subscriptions_per_topic",
-        namespace: "maxSubscriptionsPerTopic",
-        topic: "maxSubscriptionsPerTopic",
-        write: POST,
-        summary: "the maximum number of subscriptions of a topic",
-        example: "10",
-    },
-    Policy {
-        field: "max_topics_per_namespace",
-        namespace: "maxTopicsPerNamespace",
-        topic: "",
-        write: POST,
-        summary: "the maximum number of topics of the namespace",
-        example: "1000",
-    },
-    Policy {
-        field: "max_unacked_messages_per_consumer",
-        namespace: "maxUnackedMessagesPerConsumer",
-        topic: "maxUnackedMessagesOnConsumer",
-        write: POST,
-        summary: "the maximum number of unacknowledged messages of a consumer",
-        example: "50000",
-    },
-    Policy {
-        field: "max_unacked_messages_per_subscription",
-        namespace: "maxUnackedMessagesPerSubscription",
-        topic: "maxUnackedMessagesOnSubscription",
-        write: POST,
-        summary: "the maximum number of unacknowledged messages of a subscription",
-        example: "200000",
-    },
-    Policy {
-        field: "persistence",
-        namespace: "persistence",
-        topic: "persistence",
-        write: POST,
-        summary: "the replication of new ledgers",
-        example: r#"{"bookkeeperEnsemble": 3, "bookkeeperWriteQuorum": 3, "bookkeeperAckQuorum": 2}"#,
-    },
-    Policy {
-        field: "delayed_delivery_policies",
-        namespace: "delayedDelivery",
-        topic: "delayedDelivery",
-        write: POST,
-        summary: "whether messages are delivered at the time that producers choose",
-        example: r#"{"active": true, "tickTime": 1000}"#,
-    },
-    Policy {
-        field: SCHEMA_STRATEGY,
-        namespace: "schemaCompatibilityStrategy",
-        topic: "schemaCompatibilityStrategy",
-        write: PUT,
-        summary: "the rule by which the schemas of a topic may change",
-        example: r#""BACKWARD""#,
-    },
-    Policy {
-        field: SCHEMA_AUTO_UPDATE,
-        namespace: "isAllowAutoUpdateSchema",
-        topic: "",
-        write: POST,
-        summary: "whether producers and consumers may add schemas",
-        example: "true",
-    },
-    Policy {
-        field: SCHEMA_ENFORCED,
-        namespace: "schemaValidationEnforced",
-        topic: "schemaValidationEnforced",
-        write: POST,
-        summary: "whether topics with a schema refuse producers without one",
-        example: "true",
-    },
-    Policy {
-        field: DEDUPLICATION,
-        namespace: "deduplication",
-        topic: "deduplicationEnabled",
-        write: POST,
-        summary: "whether messages that their producers repeat are stored only once",
-        example: "true",
-    },
-    Policy {
-        field: PROPERTIES,
-        namespace: "properties",
-        topic: "properties",
-        write: PUT,
-        summary: "the properties, free text for users",
-        example: r#"{"team": "billing"}"#,
-    },
-];
 
 /// Fields of a namespace's policies that Pulsar keeps by cluster.
 const BY_CLUSTER: &[&str] = &[
@@ -260,13 +40,7 @@ pub(super) fn namespace_routes() -> Table {
 }
 
 /// Policies of topics that are refused.
-const LATER_POLICIES: &[&str] = &[
-    "maxMessageSize",
-    "subscribeRate",
-    "deduplicationSnapshotInterval",
-    "replication",
-    "offloadPolicies",
-];
+const LATER_POLICIES: &[&str] = &["replication", "offloadPolicies"];
 
 /// Returns the routes of all policies of topics.
 pub(super) fn topic_routes() -> Table {
@@ -322,7 +96,8 @@ fn unset_value(field: &str) -> Option<Value> {
         PROPERTIES => Some(json!({})),
         SCHEMA_STRATEGY => Some(json!(UNDEFINED)),
         SCHEMA_AUTO_UPDATE => Some(json!(true)),
-        SCHEMA_ENFORCED => Some(json!(false)),
+        SCHEMA_ENFORCED | ENCRYPTION => Some(json!(false)),
+        AUTH_MODE => Some(json!(SubscriptionAuthMode::None)),
         _ => None,
     }
 }
@@ -356,13 +131,32 @@ async fn set(
     let in_query = query.value("messageTTL").filter(|_| field == TTL && body.is_empty());
     let mut value: Value = match in_query {
         Some(text) => serde_json::from_str(text),
+        // Pulsar has no DELETE for it on namespaces: clients set nothing instead.
+        None if field == SNAPSHOT_INTERVAL && body.is_empty() => Ok(Value::Null),
         None => serde_json::from_slice(&body),
     }
     .map_err(|error| Refusal::new(StatusCode::BAD_REQUEST, error.to_string()))?;
     check_value(field, &mut value)?;
+    check_honoured(&state, field, &value)?;
     let change = |policies: &mut Policies| put_field(policies, field, value.clone());
     state.broker()?.change_policies(&level, change).await?;
     Ok(StatusCode::NO_CONTENT)
+}
+
+/// Refuses values that would have no effect with the settings of this node.
+fn check_honoured(state: &AdminState, field: &str, value: &Value) -> Result<(), Refusal> {
+    let bytes_max = state.config.message_bytes_max as u64;
+    match field {
+        AUTH_MODE
+            if serde_json::from_value(value.clone()).ok() == Some(SubscriptionAuthMode::Prefix) =>
+        {
+            permissions::require_access_control(state)
+        }
+        MESSAGE_SIZE if value.as_u64().is_some_and(|bytes| bytes > bytes_max) => {
+            Err(Refusal::invalid(format!("maxMessageSize is at most the broker's, {bytes_max}")))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Refuses values in the words that tools for Pulsar know.
@@ -509,6 +303,7 @@ pub(super) fn from_pulsar(body: &[u8], cluster: &str) -> Result<(Option<u32>, Po
                     return Err(Refusal::invalid("there is no other cluster to replicate to"));
                 }
             }
+            MESSAGE_SIZE => return Err(Refusal::invalid("maxMessageSize is a policy of topics")),
             known if Policies::NAMES.contains(&known) => {
                 if BY_CLUSTER.contains(&known) {
                     let other =
@@ -530,7 +325,8 @@ pub(super) fn from_pulsar(body: &[u8], cluster: &str) -> Result<(Option<u32>, Po
 /// Returns whether a field of a new namespace sets nothing. In most policies 0, -1 and false mean
 /// something: no limit, for ever, forbidden.
 fn is_unset(field: &str, value: &Value) -> bool {
-    let is_always_sent = [SCHEMA_STRATEGY, SCHEMA_ENFORCED, "auth_policies", "persistence"];
+    let is_always_sent =
+        [SCHEMA_STRATEGY, SCHEMA_ENFORCED, ENCRYPTION, AUTH_MODE, "auth_policies", "persistence"];
     if is_always_sent.contains(&field) || !Policies::NAMES.contains(&field) {
         return is_neutral(value);
     }
@@ -551,6 +347,7 @@ fn is_neutral(value: &Value) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::frontend::admin::policy_table::DISPATCH_RATE;
 
     #[test]
     fn a_new_namespace_keeps_policies_that_look_neutral() {
@@ -578,7 +375,7 @@ mod tests {
         for nothing in ["", "null", "{}"] {
             assert_eq!(from_pulsar(nothing.as_bytes(), "one").unwrap().0, None);
         }
-        assert!(from_pulsar(br#"{"encryption_required": true}"#, "one").is_err());
+        assert!(from_pulsar(br#"{"offload_threshold": 5}"#, "one").is_err());
         assert!(from_pulsar(br#"{"replication_clusters": ["two"]}"#, "one").is_err());
         let (_, closed) = from_pulsar(br#"{"is_allow_auto_update_schema": false}"#, "one").unwrap();
         assert_eq!(closed.schema_auto_update, Some(false));

@@ -8,7 +8,8 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::paths::{NamespacePath, TopicPath};
-use super::policies::{POLICIES, Policy, fields_of};
+use super::policies::fields_of;
+use super::policy_table::{POLICIES, Policy};
 use super::refusal::Refusal;
 use super::table::{GET, Table};
 use super::{AdminState, backlog_quota};

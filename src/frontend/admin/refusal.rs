@@ -100,9 +100,9 @@ impl From<BrokerError> for Refusal {
             | BrokerError::OverQuota { .. }
             | BrokerError::ProducerFenced(_)
             | BrokerError::Invalid(_) => StatusCode::PRECONDITION_FAILED,
-            BrokerError::NotAllowed(_) | BrokerError::Terminated(_) => {
-                StatusCode::METHOD_NOT_ALLOWED
-            }
+            BrokerError::NotAllowed(_)
+            | BrokerError::Terminated(_)
+            | BrokerError::EncryptionRequired(_) => StatusCode::METHOD_NOT_ALLOWED,
             BrokerError::NotServed(_) | BrokerError::NotReady(_) => StatusCode::SERVICE_UNAVAILABLE,
             BrokerError::Metadata(_) | BrokerError::Storage(_) => StatusCode::INTERNAL_SERVER_ERROR,
         };

@@ -102,6 +102,7 @@ impl From<BrokerError> for Refusal {
             | BrokerError::TopicExists(_)
             | BrokerError::Exists(_)
             | BrokerError::Terminated(_)
+            | BrokerError::EncryptionRequired(_)
             | BrokerError::NotEmpty(_)
             | BrokerError::IncompatibleSchema(_)
             | BrokerError::InvalidSchema(_) => Self::invalid(message),

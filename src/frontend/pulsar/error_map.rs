@@ -25,6 +25,7 @@ pub(super) const fn of_broker(error: &BrokerError) -> ServerError {
         BrokerError::IncompatibleSchema(_) | BrokerError::InvalidSchema(_) => {
             ServerError::IncompatibleSchema
         }
+        BrokerError::EncryptionRequired(_) => ServerError::MetadataError,
         BrokerError::Terminated(_) => ServerError::TopicTerminatedError,
         BrokerError::BacklogExceeded { waits: true, .. } => {
             ServerError::ProducerBlockedQuotaExceededError
@@ -51,6 +52,8 @@ pub(super) const fn of_publish(error: &PublishError) -> Option<ServerError> {
         PublishError::TopicMoved | PublishError::ProducerClosed => None,
         PublishError::Terminated => Some(ServerError::TopicTerminatedError),
         PublishError::TooManyPending => Some(ServerError::ServiceNotReady),
+        PublishError::TooLarge(_) => Some(ServerError::NotAllowedError),
+        PublishError::NotEncrypted => Some(ServerError::MetadataError),
         PublishError::Repeated => Some(ServerError::UnknownError),
         // A duplicate is answered by a receipt, and a producer is closed after its first error. Pulsar's
         // producers use neither expected numbers nor tokens.

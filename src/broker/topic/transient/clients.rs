@@ -14,6 +14,7 @@ use crate::broker::subscription::{ConnectedConsumer, check_consumers};
 use crate::broker::topic::command::{ConsumerAddress, ProducerRequest, SubscribeRequest};
 use crate::broker::topic::handle::{Consumer, ConsumerShared, Producer, ProducerShared};
 use crate::broker::topic::load::dispatch_options;
+use crate::broker::topic::message_rules::MessageRules;
 use crate::broker::topic::subscribe::{SUBSCRIPTIONS_MAX, check_keys, check_name};
 
 impl TransientTopic {
@@ -30,7 +31,8 @@ impl TransientTopic {
         } else {
             check_name("producer", name, self.config.name_bytes_max).err()
         };
-        if let Some(error) = refusal {
+        let rules = MessageRules::of(&self.policies, &self.shared.name);
+        if let Some(error) = refusal.or_else(|| rules.check_producer(&options).err()) {
             let _ = reply.send(Err(error));
             return;
         }
@@ -47,7 +49,8 @@ impl TransientTopic {
 
     pub(super) fn subscribe(&mut self, request: SubscribeRequest) {
         let SubscribeRequest { options, sink, place, reply } = request;
-        if let Err(error) = self.check_subscribe(&options) {
+        let admitted = self.attempts.admit(&self.policies, &options, self.now);
+        if let Err(error) = admitted.and_then(|()| self.check_subscribe(&options)) {
             let _ = reply.send(Err(error));
             return;
         }

@@ -12,7 +12,9 @@ use std::time::Duration;
 use super::command::Command;
 use super::handle::{Topic, TopicShared};
 use super::load::{LoadError, MAILBOX_MAX};
+use super::message_rules::MessageRules;
 use super::producers::{ProducerNames, Producers};
+use super::subscribe_rate::SubscribeAttempts;
 use crate::broker::config::BrokerConfig;
 use crate::broker::error::BrokerError;
 use crate::broker::managed_ledger::{self, BrokerContext, ManagedLedgerError};
@@ -44,6 +46,7 @@ struct TransientTopic {
     names: Arc<ProducerNames>,
     producers: Producers,
     audiences: BTreeMap<Arc<str>, Audience>,
+    attempts: SubscribeAttempts,
     next_entry: i64,
     next_consumer: u64,
     inward: Meter,
@@ -104,6 +107,7 @@ pub(super) async fn load(
         names,
         producers: Producers::default(),
         audiences: BTreeMap::new(),
+        attempts: SubscribeAttempts::default(),
         next_entry: 0,
         next_consumer: 0,
         inward: Meter::new(now),
@@ -128,7 +132,11 @@ impl TransientTopic {
             let woken = self.runtime.clock.timeout(interval, mailbox.woken()).await;
             self.now = self.runtime.clock.now();
             self.wall = self.runtime.clock.wall();
-            self.policies.refresh();
+            if self.policies.refresh() {
+                MessageRules::of(&self.policies, &self.shared.name)
+                    .dismiss_refused(&mut self.producers);
+            }
+            self.attempts.forget_old(&self.policies, self.now);
             for command in mailbox.take_ready() {
                 match command {
                     Command::Unload(reply) => {
@@ -228,6 +236,11 @@ impl TransientTopic {
     fn publish(&mut self, key: ProducerKey, mut entries: Vec<Publish>, admitted: bool) {
         self.shared.pending.fetch_sub(entries.len(), Ordering::Relaxed);
         let Some(producer) = self.producers.get_mut(key) else { return };
+        let rules = MessageRules::of(&self.policies, &self.shared.name);
+        let broken = rules.first_refused(&entries).filter(|_| admitted);
+        // Later entries get no outcome: the producer is closed, and sends them again.
+        let broken =
+            broken.and_then(|(place, error)| Some((entries.drain(place..).next()?, error)));
         let is_refused = |entry: &Publish| entry.attributes.transaction.is_some();
         let outcome = |entry: &Publish| PublishOutcome {
             sequence_id: entry.sequence_id,
@@ -240,7 +253,10 @@ impl TransientTopic {
                 true => Ok(NOWHERE),
             },
         };
-        let outcomes = entries.iter().map(outcome).collect();
+        let mut outcomes: Vec<_> = entries.iter().map(outcome).collect();
+        if let Some((entry, error)) = &broken {
+            outcomes.push(PublishOutcome { result: Err(error.clone()), ..outcome(entry) });
+        }
         entries.retain(|entry| !is_refused(entry));
         if admitted {
             let messages = entries.iter().map(|entry| u64::from(entry.message_count)).sum();
@@ -260,6 +276,9 @@ impl TransientTopic {
             }
         }
         producer.sink.published(outcomes);
+        if broken.is_some() {
+            self.producers.dismiss(key, CloseReason::TopicMoved);
+        }
     }
 
     fn stats(&self) -> TopicStats {

@@ -10,7 +10,9 @@ use serde_json::json;
 use tower::ServiceExt;
 
 use super::routes::Server;
-use crate::access::{AccessConfig, Gate, Permissions, Right, SigningKey, TokenClaims};
+use crate::access::{
+    AccessConfig, Gate, Permissions, Right, SigningKey, SubscriptionAuthMode, TokenClaims,
+};
 use crate::broker::{Policies, PolicyLevel, Tenant};
 use crate::domain::NamespaceName;
 use crate::frontend::admin::routes;
@@ -25,8 +27,9 @@ fn token(role: &str, expires: u64) -> String {
 }
 
 /// Returns a server with a tenant `t`, whose namespace `n` some roles may use.
-async fn server() -> Server {
-    let key = std::env::temp_dir().join(format!("seawall-access-{}.key", std::process::id()));
+async fn server(test: &str) -> Server {
+    let key =
+        std::env::temp_dir().join(format!("seawall-access-{test}-{}.key", std::process::id()));
     std::fs::write(&key, SECRET).unwrap();
     let config = AccessConfig {
         enabled: true,
@@ -59,7 +62,7 @@ async fn server() -> Server {
 
 #[tokio::test]
 async fn every_route_is_open_to_the_roles_with_its_right_only() {
-    let server = server().await;
+    let server = server("routes").await;
     let mut compared = 0;
     for endpoint in routes::table().endpoints() {
         let path = endpoint.path.replace("{domain}", "persistent").replace("{tenant}", "t");
@@ -98,6 +101,28 @@ async fn every_route_is_open_to_the_roles_with_its_right_only() {
         }
     }
     assert!(compared > 1000, "only {compared} requests made");
+}
+
+#[tokio::test]
+async fn names_of_subscriptions_begin_with_the_role_where_that_is_required() {
+    let server = server("prefix").await;
+    let change = |policies: &mut Policies| {
+        policies.subscription_mode = Some(SubscriptionAuthMode::Prefix);
+        Ok(())
+    };
+    let level = PolicyLevel::Namespace(NamespaceName::parse("t/n").unwrap());
+    server.broker.change_policies(&level, change).await.unwrap();
+    for (role, name, expected) in [
+        ("consumer", "consumer-s", 200),
+        ("consumer", "s-consumer", 403),
+        ("producer", "producer-s", 403),
+        ("admin", "s", 200),
+    ] {
+        let request = Request::put(format!("/admin/v2/persistent/t/n/a/subscription/{name}"))
+            .header("authorization", format!("Bearer {}", token(role, 1 << 40)));
+        let answer = server.router.clone().oneshot(request.body(Body::empty()).unwrap()).await;
+        assert_eq!(answer.unwrap().status(), expected, "{name} for {role}");
+    }
 }
 
 #[tokio::test]

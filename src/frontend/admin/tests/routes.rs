@@ -10,13 +10,13 @@ use serde_json::{Value, json};
 use tower::ServiceExt;
 
 use crate::access::Gate;
-use crate::broker::{Broker, BrokerConfig};
+use crate::broker::{Broker, BrokerConfig, LoadFigures};
 use crate::frontend::admin::{
     AdminConfig, AdminState, AdvertisedAddresses, Health, openapi, routes,
 };
 use crate::ledger::testing::{FakeBookies, FakeMetadata};
 use crate::ledger::{LedgerClient, LedgerConfig, Quorum};
-use crate::metadata::Metadata;
+use crate::metadata::{Expect, Metadata};
 use crate::runtime::real;
 
 struct Ready;
@@ -35,6 +35,7 @@ impl Health for Ready {
 /// A broker over metadata and a bookie in memory, and its routes.
 pub(in crate::frontend::admin) struct Server {
     pub(super) broker: Broker,
+    metadata: Metadata,
     pub(in crate::frontend::admin) router: axum::Router,
 }
 
@@ -54,7 +55,7 @@ impl Server {
         let ledgers = LedgerClient::new(runtime.clone(), Arc::clone(&metadata), pool, limits);
         let quorum = Quorum::new(1, 1, 1).unwrap();
         let config = BrokerConfig { gate: Arc::clone(&gate), ..BrokerConfig::with_quorum(quorum) };
-        let broker = Broker::new(runtime.clone(), metadata, ledgers, config);
+        let broker = Broker::new(runtime.clone(), Arc::clone(&metadata), ledgers, config);
         broker.own_everything();
         let config = AdminConfig { gate, ..AdminConfig::new("127.0.0.1:0", "standalone") };
         let state = AdminState::new(runtime, Arc::new(Ready), config);
@@ -67,7 +68,7 @@ impl Server {
             is_guess: false,
         };
         state.set_broker(broker.clone(), addresses);
-        Self { broker, router: make(Arc::new(state)) }
+        Self { broker, metadata, router: make(Arc::new(state)) }
     }
 
     /// Sends a request for a path below `/admin/v2`; an empty body is none.
@@ -164,6 +165,65 @@ async fn policies_are_set_read_and_removed() {
     assert_eq!(server.expect(200, "GET", &applied, "").await, 5);
     server.expect(204, "DELETE", "/namespaces/public/default/maxProducersPerTopic", "").await;
     assert_eq!(server.expect(200, "GET", &applied, "").await, 0, "the broker's setting");
+}
+
+#[tokio::test]
+async fn rules_for_clients_are_honoured_or_refused() {
+    let server = Server::new();
+    let of_namespace = |rest: &str| format!("/namespaces/public/default{rest}");
+    let of_topic = |rest: &str| format!("/persistent/public/default/t{rest}");
+    let message = r#"{"text": "x"}"#;
+    let rate = r#"{"subscribeThrottlingRatePerConsumer": 2}"#;
+    server.expect(204, "PUT", &of_topic(""), "").await;
+    assert_eq!(server.expect(200, "GET", &of_namespace("/encryptionRequired"), "").await, false);
+    assert_eq!(server.expect(200, "GET", &of_namespace("/subscriptionAuthMode"), "").await, "None");
+    for (status, path, body) in [
+        (412, of_topic("/maxMessageSize"), "-1"),
+        (412, of_topic("/maxMessageSize"), "1000000000"),
+        (204, of_topic("/maxMessageSize"), "5"),
+        (413, of_topic("/messages"), message),
+        (204, of_topic("/maxMessageSize"), "0"),
+        (200, of_topic("/messages"), message),
+        (204, of_namespace("/encryptionRequired"), "true"),
+        (405, of_topic("/messages"), message),
+        (501, of_namespace("/subscriptionAuthMode"), r#""Prefix""#),
+        (204, of_namespace("/subscriptionAuthMode"), r#""None""#),
+        (204, of_namespace("/subscribeRate"), rate),
+        (204, of_namespace("/deduplicationSnapshotInterval"), ""),
+        (204, of_namespace("/deduplicationSnapshotInterval"), "60"),
+        (412, of_topic("/deduplicationSnapshotInterval"), "-1"),
+    ] {
+        server.expect(status, "POST", &path, body).await;
+    }
+    let all = server.expect(200, "GET", &of_namespace(""), "").await;
+    assert_eq!(all["clusterSubscribeRate"]["standalone"]["ratePeriodInSecond"], 30);
+    assert_eq!(all["encryption_required"], true);
+    let copy = "/namespaces/public/copy";
+    server.expect(501, "PUT", copy, r#"{"subscription_auth_mode": "Prefix"}"#).await;
+    server.expect(204, "PUT", copy, &all.to_string()).await;
+    assert_eq!(server.expect(200, "GET", copy, "").await, all);
+}
+
+#[tokio::test]
+async fn the_bundles_of_a_broker_are_listed() {
+    let server = Server::new();
+    let load = LoadFigures::default();
+    let broker = json!({ "format": 1, "pulsar": "", "http": "http://here:8080", "leaving": false, "load": load });
+    let owner = |owner: Option<u64>| json!({ "format": 1, "owner": owner, "epoch": 1 });
+    for (key, record) in [
+        ("/brokers/0000000000000007", broker),
+        ("/ownership/t/free/0x00000000_0xffffffff", owner(None)),
+        ("/ownership/t/own/0x00000000_0xffffffff", owner(Some(7))),
+        ("/ownership/t/theirs/0x00000000_0xffffffff", owner(Some(6))),
+    ] {
+        server.metadata.put(key, record.to_string().into(), Expect::Any, None).await.unwrap();
+    }
+    let owned =
+        server.expect(200, "GET", "/brokers/standalone/here:8080/ownedNamespaces", "").await;
+    let status =
+        json!({ "broker_assignment": "shared", "is_controlled": false, "is_active": true });
+    assert_eq!(owned, json!({ "t/own/0x00000000_0xffffffff": status }));
+    server.expect(404, "GET", "/brokers/standalone/there:8080/ownedNamespaces", "").await;
 }
 
 #[tokio::test]

@@ -141,6 +141,7 @@ async fn connect(
 /// Returns the HTTP response for a producer or consumer that cannot be opened, with Pulsar's status.
 fn refusal(error: ClientError) -> Refusal {
     let status = match &error {
+        _ if error.needs_encryption() => StatusCode::BAD_REQUEST,
         ClientError::Refused { code, .. } => match code {
             ServerError::AuthenticationError => StatusCode::UNAUTHORIZED,
             ServerError::AuthorizationError => StatusCode::FORBIDDEN,

@@ -224,9 +224,10 @@ fn refusal_of(error: PublishError) -> Refusal {
         PublishError::TopicMoved | PublishError::ProducerClosed | PublishError::SessionBroken => {
             Refusal::not_ready(message).rejected()
         }
-        PublishError::Terminated | PublishError::TransactionRefused(_) => {
-            Refusal::invalid(message).rejected()
-        }
+        PublishError::Terminated
+        | PublishError::TooLarge(_)
+        | PublishError::NotEncrypted
+        | PublishError::TransactionRefused(_) => Refusal::invalid(message).rejected(),
         PublishError::StorageUnavailable => Refusal::storage(message).rejected(),
         PublishError::OutcomeUnknown(_) => Refusal::unknown(Reason::Storage, message),
     }

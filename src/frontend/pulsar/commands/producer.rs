@@ -143,6 +143,7 @@ async fn add(
         epoch: command.epoch.unwrap_or(0),
         access,
         topic_epoch: command.topic_epoch,
+        encrypts: command.encrypted.unwrap_or(false),
         metadata: super::message_id::pairs(command.metadata),
         connection: connection.facts(),
     };
