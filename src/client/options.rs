@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::compression::Compression;
 use super::message::MessageId;
 use crate::access::TokenSource;
-use crate::broker::{AccessMode, SubscriptionType};
+use crate::broker::{AccessMode, KeyRange, SubscriptionType};
 
 #[derive(Clone, Debug)]
 pub struct ClientOptions {
@@ -116,6 +116,8 @@ pub struct ConsumerOptions {
     pub subscription_properties: Vec<(String, String)>,
     /// Consumers with a lower value are served first.
     pub priority_level: i32,
+    /// The key hash ranges of a reader or a sticky Key_Shared consumer. Empty: it chooses no keys.
+    pub key_ranges: Vec<KeyRange>,
     /// Enables reconnecting and subscribing again when the connection or the consumer is lost.
     pub reconnect: bool,
 }
@@ -131,6 +133,7 @@ impl Default for ConsumerOptions {
             name: String::new(),
             subscription_properties: Vec::new(),
             priority_level: 0,
+            key_ranges: Vec::new(),
             reconnect: true,
         }
     }

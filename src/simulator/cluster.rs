@@ -10,7 +10,7 @@ use super::history::{HistoryClock, SharedHistory};
 use super::metadata_history::recorder;
 use super::node_secrets::{NodeCertificate, NodeSecrets, encryption};
 use super::node_states::NodeStates;
-use super::plan::{Plan, Topology};
+use super::plan::{HTTP_PORT, Plan, Topology};
 use super::promises::{NodeFact, NodeWitness};
 use super::recorded_event::RecordedEvent;
 use super::workloads::{Workload, access_for_guests};
@@ -27,7 +27,6 @@ use crate::runtime::{Runtime, Shutdown};
 /// Largest message in a run, bytes.
 const MESSAGE_BYTES_MAX: usize = 64 * 1024;
 const PULSAR_PORT: u16 = 6650;
-const HTTP_PORT: u16 = 8080;
 const GRPC_PORT: u16 = 9090;
 const RPC_PORT: u16 = 7000;
 /// The interval at which brokers with guests look for revoked tokens, in files and on open connections.

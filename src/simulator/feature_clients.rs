@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::clients::{Clients, Machine, SETUP_LIMIT, Stage};
 use super::workloads::{
     FEATURE_CLIENTS, Workload, WorkloadContext, create_features, finish_features, use_feature,
+    watch_topic_list,
 };
 use crate::broker::Broker;
 
@@ -34,6 +35,8 @@ impl<S: Stage> Clients<S> {
             let work = use_feature(self.context(machine, &self.stop_publishing), feature, number);
             self.tasks.push(self.spawn(machine, "use a feature", work));
         }
+        let work = watch_topic_list(self.context(Machine::Consumers, &self.stop_consuming));
+        self.tasks.push(self.spawn(Machine::Consumers, "watch topics", work));
         Ok(())
     }
 

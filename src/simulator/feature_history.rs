@@ -4,8 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use bytes::Bytes;
+
+use crate::broker::KeyRange;
 use crate::client::MessageId;
 use crate::domain::Position;
+use crate::pulsar_protocol::key_hash;
 
 /// Messages that a consumer of [`Feature::Poison`] may hold unacknowledged.
 pub const UNACKED_MAX: usize = 4;
@@ -15,6 +19,10 @@ pub const EXPIRY_AGE: Duration = Duration::from_secs(6);
 pub const RETENTION: Duration = Duration::from_secs(60);
 /// Payloads that fit into the backlog quota by size.
 pub const QUOTA_MESSAGES: usize = 6;
+/// Chunks of each message of [`Feature::Chunks`].
+pub const CHUNKS: usize = 3;
+/// Keys of [`Feature::KeyRanges`].
+const KEYS: usize = 5;
 
 /// A feature, and the topic on which it is used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,10 +35,15 @@ pub enum Feature {
     Seeks,
     Poison,
     DeadLetters,
+    Termination,
+    TopicList,
+    KeyRanges,
+    Chunks,
+    Schemas,
 }
 
 impl Feature {
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 13] = [
         Self::Deduplication,
         Self::Access,
         Self::Transactions,
@@ -39,6 +52,11 @@ impl Feature {
         Self::Seeks,
         Self::Poison,
         Self::DeadLetters,
+        Self::Termination,
+        Self::TopicList,
+        Self::KeyRanges,
+        Self::Chunks,
+        Self::Schemas,
     ];
 
     pub fn topic(self) -> String {
@@ -125,6 +143,55 @@ pub struct Wait {
     pub received_due: Option<Duration>,
 }
 
+/// Returns the key of the message of [`Feature::KeyRanges`] with this number.
+pub fn key_of(number: usize) -> String {
+    format!("key-{}", number % KEYS)
+}
+
+/// Returns the slot of a message's key. No key has the first or the last slot.
+pub fn slot_of(number: usize) -> u16 {
+    key_hash(key_of(number).as_bytes()) as u16
+}
+
+/// Returns whether a message's key is in a range.
+pub fn is_in(number: usize, (first, last): KeyRange) -> bool {
+    (first..=last).contains(&slot_of(number))
+}
+
+/// A reader or a Key_Shared consumer that chose its keys.
+#[derive(Debug)]
+pub struct RangeSession {
+    pub range: KeyRange,
+    pub is_reader: bool,
+    pub received: Vec<usize>,
+}
+
+#[derive(Debug, Default)]
+pub struct TerminationHistory {
+    /// True from the first request on, whatever its outcome.
+    pub is_requested: bool,
+    /// The last position named by each confirmed termination; `None` for an empty topic.
+    pub ends: Vec<Option<Position>>,
+    /// Messages whose acknowledgement was sent.
+    pub acknowledged: BTreeSet<usize>,
+    /// `is_requested` and `acknowledged` when a consumer first learned of the end.
+    pub first_notice: Option<(bool, BTreeSet<usize>)>,
+    /// True if a consumer learned of the end after recovery.
+    pub is_announced: bool,
+}
+
+#[derive(Debug, Default)]
+pub struct ChunkHistory {
+    /// Messages whose first chunk was sent.
+    pub begun: usize,
+    /// Messages with receipts for all chunks.
+    pub committed: BTreeSet<usize>,
+    /// Messages of which one consumer had all chunks.
+    pub assembled: BTreeSet<usize>,
+    /// The chunks that each consumer got of messages that were not assembled yet.
+    pub received: Vec<Vec<usize>>,
+}
+
 #[derive(Debug, Default)]
 pub struct FeatureHistory {
     /// The index of a message is its number and its payload.
@@ -145,6 +212,15 @@ pub struct FeatureHistory {
     pub expires_before: Option<Position>,
     /// Time after recovery for which open transactions held messages back.
     pub held_back: Duration,
+    pub termination: TerminationHistory,
+    pub chunks: ChunkHistory,
+    pub ranges: Vec<RangeSession>,
+    /// The topics that the watcher knows now.
+    pub watched: BTreeSet<String>,
+    /// The topics that the watcher knew after recovery, and those that existed.
+    pub final_lists: (BTreeSet<String>, BTreeSet<String>),
+    /// Answers of brokers: a version and its schema, or `None` if the version was denied.
+    pub schemas: Vec<(Bytes, Option<Bytes>)>,
     /// True without faults and with one broker: no topic moves, so time limits are short.
     pub is_undisturbed: bool,
     /// True once the clients have finished after recovery.
@@ -169,6 +245,20 @@ impl FeatureHistory {
     pub fn stored_purposes(&self, feature: Feature) -> impl Iterator<Item = (MessageId, Purpose)> {
         let sent = self.sent(feature);
         self.log(feature).iter().filter_map(|one| Some((one.id, sent.get(one.number)?.purpose)))
+    }
+
+    /// Returns the numbers of the stored messages whose keys are in a range.
+    pub fn stored_in(&self, range: KeyRange) -> impl Iterator<Item = usize> {
+        let numbers = self.log(Feature::KeyRanges).iter().map(|one| one.number);
+        numbers.filter(move |number| is_in(*number, range))
+    }
+
+    /// Returns the stored messages that no Key_Shared consumer with a range has received.
+    pub fn missed_by_ranges(&self) -> impl Iterator<Item = MessageId> {
+        let consumers = self.ranges.iter().filter(|one| !one.is_reader);
+        let received: BTreeSet<_> = consumers.flat_map(|one| &one.received).collect();
+        let log = self.log(Feature::KeyRanges).iter();
+        log.filter(move |one| !received.contains(&one.number)).map(|one| one.id)
     }
 
     /// Returns the time that brokers get after recovery to end transactions, deliver and delete. A dead

@@ -48,6 +48,8 @@ const TUNNEL_PERCENT: u64 = 20;
 
 /// Share of swarm seeds whose nodes use HTTP/2. All other topologies always do.
 const HTTP2_PERCENT: u64 = 5;
+/// The port of the admin interface on every simulated node.
+pub(super) const HTTP_PORT: u16 = 8080;
 
 /// Everything drawn for one seed.
 #[derive(Clone, Debug)]

@@ -145,6 +145,14 @@ impl Consumer {
             (false, None, StartPosition::At(id)) => Some(id.to_wire()),
             (false, None, _) => None,
         };
+        let ranges = &self.options.key_ranges;
+        let to_wire =
+            |&(first, last)| proto::IntRange { start: i32::from(first), end: i32::from(last) };
+        let key_shared_meta = (!ranges.is_empty()).then(|| proto::KeySharedMeta {
+            key_shared_mode: proto::KeySharedMode::Sticky.into(),
+            hash_ranges: ranges.iter().map(to_wire).collect(),
+            ..Default::default()
+        });
         Command::Subscribe(proto::CommandSubscribe {
             topic: self.topic.to_string(),
             subscription: self.subscription.clone(),
@@ -158,6 +166,7 @@ impl Consumer {
             start_message_id: start,
             initial_position: Some(initial.into()),
             subscription_properties: to_pairs(&self.options.subscription_properties),
+            key_shared_meta,
             consumer_epoch: Some(self.epoch),
             ..Default::default()
         })

@@ -8,6 +8,7 @@
 
 mod backlog;
 mod bookie_answers;
+mod chunks;
 mod cluster_state;
 mod compacted_view;
 mod contiguous;
@@ -18,6 +19,7 @@ mod exclusive_access;
 mod expiry;
 mod finding;
 mod full_replication;
+mod key_ranges;
 mod keys;
 mod leader_completeness;
 mod linearizable_registers;
@@ -36,6 +38,7 @@ mod protocol;
 mod redeliveries;
 mod replicas;
 mod revisions;
+mod schema_versions;
 mod seeks;
 mod single_writer;
 mod stable_positions;
@@ -43,6 +46,8 @@ mod state_machine_safety;
 mod stored_by_quorum;
 mod stored_once;
 mod subscription;
+mod termination;
+mod topic_list;
 mod transaction_ends;
 mod transfers;
 mod watches_miss_nothing;
@@ -169,6 +174,13 @@ pub const FEATURE_CHECKERS: &[HistoryChecker] = &[
     HistoryChecker::new("cursor_within_log", "P4", seeks::cursor_within_log),
     HistoryChecker::new("unacked_limit", "P4", poison::unacked_limit),
     HistoryChecker::new("dead_letters", "P4", poison::dead_letters),
+    HistoryChecker::new("termination_is_final", "P2", termination::termination_is_final),
+    HistoryChecker::new("end_comes_last", "P4", termination::end_comes_last),
+    HistoryChecker::new("watcher_knows_topics", "P6", topic_list::watcher_knows_topics),
+    HistoryChecker::new("only_own_keys", "P4", key_ranges::only_own_keys),
+    HistoryChecker::new("ranges_miss_nothing", "P4", key_ranges::ranges_miss_nothing),
+    HistoryChecker::new("chunks_stay_together", "P4", chunks::chunks_stay_together),
+    HistoryChecker::new("one_schema_per_version", "P2", schema_versions::one_schema_per_version),
 ];
 
 /// A checker of a running cluster. It is repeated until it finds no violation or its deadline

@@ -18,7 +18,9 @@ mod transfers;
 pub use consume::{ConsumerRole, consume, receive_unacknowledged};
 pub use damage::damage;
 pub use drain::{read_whole_log, setup_topic};
-pub use features::{FEATURE_CLIENTS, create_features, finish_features, use_feature};
+pub use features::{
+    FEATURE_CLIENTS, create_features, finish_features, use_feature, watch_topic_list,
+};
 pub use guests::{TOKEN_KEY, access_for_guests, change_permission, revoke_tokens, visit};
 pub use join::{JOINERS, join};
 pub use publish::{check_writable, publish};

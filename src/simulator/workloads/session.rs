@@ -25,6 +25,21 @@ pub fn property() -> (String, String) {
     ("made-by".to_owned(), "workload".to_owned())
 }
 
+/// Returns the options of a consumer that does not reconnect. A new subscription starts at the first message.
+pub(super) fn consumer_options(
+    subscription_type: SubscriptionType,
+    receiver_queue: u32,
+) -> ConsumerOptions {
+    ConsumerOptions {
+        subscription_type,
+        start: StartPosition::Earliest,
+        receiver_queue,
+        subscription_properties: vec![property()],
+        reconnect: false,
+        ..ConsumerOptions::default()
+    }
+}
+
 /// The end of a session. The history contains everything observed before.
 #[derive(Debug, thiserror::Error)]
 #[error("session ended: {reason}")]
@@ -187,14 +202,8 @@ impl WorkloadClient {
         subscription_type: SubscriptionType,
         start: StartPosition,
     ) -> Result<WorkloadConsumer, SessionError> {
-        let options = ConsumerOptions {
-            subscription_type,
-            start,
-            receiver_queue: self.receiver_queue,
-            subscription_properties: vec![property()],
-            reconnect: false,
-            ..ConsumerOptions::default()
-        };
+        let options =
+            ConsumerOptions { start, ..consumer_options(subscription_type, self.receiver_queue) };
         Ok(WorkloadConsumer(self.client.consumer(topic, subscription, options).await?))
     }
 

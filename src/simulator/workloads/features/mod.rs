@@ -1,12 +1,18 @@
 //! Small clients, each of which uses one feature of brokers on a topic of its own.
 
 mod access;
+mod chunks;
 mod deduplication;
 mod delays;
 mod expiry;
+mod key_ranges;
 mod poison;
+mod requests;
+mod schemas;
 mod seeks;
+mod termination;
 mod topic_client;
+mod topic_list;
 mod transactions;
 
 use std::time::Duration;
@@ -23,7 +29,7 @@ use crate::simulator::feature_history::{ExpiryRule, Feature, UNACKED_MAX};
 use topic_client::TopicClient;
 
 /// The clients that work during the faults. Two compete for exclusive access.
-pub const FEATURE_CLIENTS: [Feature; 9] = [
+pub const FEATURE_CLIENTS: [Feature; 14] = [
     Feature::Deduplication,
     Feature::Access,
     Feature::Access,
@@ -33,6 +39,11 @@ pub const FEATURE_CLIENTS: [Feature; 9] = [
     Feature::Seeks,
     Feature::Poison,
     Feature::DeadLetters,
+    Feature::Termination,
+    Feature::TopicList,
+    Feature::KeyRanges,
+    Feature::Chunks,
+    Feature::Schemas,
 ];
 /// Pause before a new session.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(500);
@@ -90,6 +101,11 @@ pub async fn use_feature(context: WorkloadContext, feature: Feature, number: u64
                 Feature::Seeks => seeks::seek(&client, &random).boxed(),
                 Feature::Poison => poison::publish(&client, &random).boxed(),
                 Feature::DeadLetters => poison::consume(&client, None).boxed(),
+                Feature::Termination => termination::run(&client, &random).boxed(),
+                Feature::TopicList => topic_list::change(&client, &random).boxed(),
+                Feature::KeyRanges => key_ranges::run(&client, &random).boxed(),
+                Feature::Chunks => chunks::run(&client, &random).boxed(),
+                Feature::Schemas => schemas::race(&client, &random).boxed(),
             };
             work.await
         };
@@ -97,6 +113,19 @@ pub async fn use_feature(context: WorkloadContext, feature: Feature, number: u64
             biased;
             () = context.stop.triggered() => return,
             ended = session => context.ended(&feature.topic(), ended),
+        }
+        context.runtime.clock.sleep(RECONNECT_PAUSE).await;
+    }
+}
+
+/// Watches the topics of [`Feature::TopicList`] until stopped, which must be after [`finish_features`].
+pub async fn watch_topic_list(context: WorkloadContext) {
+    let mut hash = None;
+    loop {
+        tokio::select! {
+            biased;
+            () = context.stop.triggered() => return,
+            ended = topic_list::watch(&context, &mut hash) => context.ended("watcher", ended),
         }
         context.runtime.clock.sleep(RECONNECT_PAUSE).await;
     }
@@ -136,6 +165,11 @@ async fn finish(
         }
         Feature::Delays => delays::receive(&client).await,
         Feature::Expiry => expiry::await_removal(&client, deadline).await,
+        Feature::Termination => termination::finish(&client, deadline).await,
+        Feature::TopicList => topic_list::compare(&client, deadline).await,
+        Feature::KeyRanges => key_ranges::finish(&client, deadline).await,
+        Feature::Chunks => chunks::finish(&client, deadline).await,
+        Feature::Schemas => schemas::read_all(&client).await,
         Feature::Poison => Ok(()),
         Feature::DeadLetters => {
             poison::consume(&client, Some(deadline)).await?;

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::topic_client::{TopicClient, number_of};
+use super::topic_client::{QUIET, TopicClient, number_of};
 use crate::broker::SubscriptionType;
 use crate::runtime::Random;
 use crate::simulator::feature_history::{Feature, FeatureHistory, Purpose, UNACKED_MAX};
@@ -11,8 +11,6 @@ use crate::simulator::workloads::session::SessionError;
 
 /// The redelivery count at which a message becomes a dead letter.
 const REDELIVERIES_MAX: u32 = 2;
-/// Time without a message after which the consumer answers.
-const QUIET: Duration = Duration::from_millis(300);
 
 /// Publishes bursts that exceed the limit of unacknowledged messages.
 pub(super) async fn publish(client: &TopicClient, random: &Random) -> Result<(), SessionError> {

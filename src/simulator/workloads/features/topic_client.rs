@@ -5,18 +5,22 @@ use std::time::Duration;
 use crate::broker::{AccessMode, SubscriptionType};
 use crate::client::{
     Consumer, ConsumerOptions, Message, MessageId, OutgoingMessage, Producer, ProducerOptions,
-    PulsarClient, StartPosition,
+    PulsarClient,
 };
 use crate::runtime::Random;
 use crate::simulator::feature_history::{Feature, FeatureHistory, Purpose, Sent, Stored};
 use crate::simulator::workloads::WorkloadContext;
-use crate::simulator::workloads::session::{SessionError, WorkloadClient, property};
+use crate::simulator::workloads::session::{SessionError, WorkloadClient, consumer_options};
 
 /// Size of every payload. It is much larger than an entry's headers, so that quotas can be counted in
 /// messages.
 pub(super) const PAYLOAD_BYTES: usize = 1000;
 /// Time after which a client stops waiting for a receipt or a message.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
+/// Time without a message after which a consumer turns to other work.
+pub(super) const QUIET: Duration = Duration::from_millis(300);
+/// The name of each topic's durable subscription.
+pub(super) const DURABLE: &str = "durable";
 /// The shortest pause, ms. It exceeds the correction of a client's clock, so publish times only grow.
 const PAUSE_MIN: u64 = 100;
 
@@ -30,6 +34,11 @@ pub(super) struct TopicClient {
 /// Returns the number of a message, or `None` for one that marks the end of a log.
 pub(super) fn number_of(message: &Message) -> Option<usize> {
     std::str::from_utf8(&message.payload).ok()?.trim().parse().ok()
+}
+
+/// Returns the record of a numbered message in a log.
+pub(super) fn stored(message: &Message) -> Option<Stored> {
+    Some(Stored { number: number_of(message)?, id: message.id, publish_time: message.publish_time })
 }
 
 /// Returns the next message, which must exist.
@@ -81,7 +90,7 @@ impl TopicClient {
         subscription_type: SubscriptionType,
         durable: bool,
     ) -> Result<Consumer, SessionError> {
-        let name = if durable { "durable".to_owned() } else { self.new_name() };
+        let name = if durable { DURABLE.to_owned() } else { self.new_name() };
         self.subscribe(&name, subscription_type, durable).await
     }
 
@@ -96,15 +105,15 @@ impl TopicClient {
         subscription_type: SubscriptionType,
         durable: bool,
     ) -> Result<Consumer, SessionError> {
-        let options = ConsumerOptions {
-            subscription_type,
-            durable,
-            start: StartPosition::Earliest,
-            receiver_queue: 10,
-            subscription_properties: vec![property()],
-            reconnect: false,
-            ..ConsumerOptions::default()
-        };
+        let options = ConsumerOptions { durable, ..consumer_options(subscription_type, 10) };
+        self.consumer_with(name, options).await
+    }
+
+    pub(super) async fn consumer_with(
+        &self,
+        name: &str,
+        options: ConsumerOptions,
+    ) -> Result<Consumer, SessionError> {
         Ok(self.pulsar.consumer(&self.feature.topic(), name, options).await?)
     }
 
@@ -161,12 +170,11 @@ impl TopicClient {
         let mut log = Vec::new();
         loop {
             let message = next_message(&mut reader).await?;
-            let Message { id, publish_time, .. } = message;
-            if id.position >= end.position {
+            if message.id.position >= end.position {
                 self.record(|history| history.logs.insert(self.feature, log));
                 return Ok(());
             }
-            log.extend(number_of(&message).map(|number| Stored { number, id, publish_time }));
+            log.extend(stored(&message));
         }
     }
 }
