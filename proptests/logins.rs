@@ -8,7 +8,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use serde_json::json;
 
-use seawall::access::{AccessConfig, Permissions, SigningKey, TokenClaims, TokenSource};
+use seawall::access::{AccessConfig, CredentialSource, Permissions, SigningKey, TokenClaims};
 use seawall::broker::{Policies, PolicyLevel};
 use seawall::client::{
     ClientError, ClientOptions, OutgoingMessage, Producer, ProducerOptions, PulsarClient,
@@ -67,12 +67,12 @@ pub fn token(place: &Place, role: &str, seconds: u64) -> String {
 }
 
 async fn connect(place: &Place, token: Option<String>) -> Result<PulsarClient, ClientError> {
-    connect_with(place, token.map(|token| TokenSource::new(move || Some(token.clone())))).await
+    connect_with(place, token.map(|token| CredentialSource::new(move || Some(token.clone())))).await
 }
 
 async fn connect_with(
     place: &Place,
-    token: Option<TokenSource>,
+    token: Option<CredentialSource>,
 ) -> Result<PulsarClient, ClientError> {
     let options = ClientOptions {
         token,
@@ -102,7 +102,7 @@ fn credentials_are_renewed_or_end_the_connection() {
     on_secured_node(async |place| {
         // Given once: the same token again would be refused as an answer, which ends the connection too.
         let once = Mutex::new(Some(token(place, "both", 2)));
-        let once = TokenSource::new(move || once.lock().take());
+        let once = CredentialSource::new(move || once.lock().take());
         let client = connect_with(place, Some(once)).await.unwrap();
         let options = ProducerOptions { reconnect: false, ..ProducerOptions::default() };
         let expiring = client.producer("expiring", options.clone()).await.unwrap();
@@ -116,7 +116,7 @@ fn credentials_are_renewed_or_end_the_connection() {
             tokens.get(number).cloned()
         };
         let options_of_client =
-            ClientOptions { token: Some(TokenSource::new(next)), ..ClientOptions::default() };
+            ClientOptions { token: Some(CredentialSource::new(next)), ..ClientOptions::default() };
         let address = place.front_end.local_address();
         let renewing = PulsarClient::connect(&place.runtime, address, options_of_client);
         let renewing = renewing.await.unwrap();

@@ -32,4 +32,4 @@ pub use principal::Principal;
 pub use resource::Resource;
 pub use revocations::{revoke_role, revoke_token};
 pub use token::{SigningKey, TokenClaims, create_key_pair, read_unverified};
-pub use token_source::TokenSource;
+pub use token_source::CredentialSource;

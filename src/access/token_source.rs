@@ -7,7 +7,7 @@ use super::Authorization;
 
 /// A source of credentials, usually tokens. Asked for each connection, and when a server wants fresh ones.
 #[derive(Clone)]
-pub enum TokenSource {
+pub enum CredentialSource {
     Token(Arc<dyn Fn() -> Option<String> + Send + Sync>),
     /// `name:password`.
     Password(String),
@@ -15,7 +15,7 @@ pub enum TokenSource {
     Certificate,
 }
 
-impl TokenSource {
+impl CredentialSource {
     pub fn new(read: impl Fn() -> Option<String> + Send + Sync + 'static) -> Self {
         Self::Token(Arc::new(read))
     }
@@ -39,8 +39,8 @@ impl TokenSource {
     }
 }
 
-impl fmt::Debug for TokenSource {
+impl fmt::Debug for CredentialSource {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("TokenSource")
+        formatter.write_str("CredentialSource")
     }
 }

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use clap::Args;
 
 use super::profile::Profile;
-use crate::access::TokenSource;
+use crate::access::CredentialSource;
 use crate::connection::tls::TlsClient;
 use crate::runtime::{Runtime, real};
 
@@ -50,7 +50,7 @@ pub(super) struct LoginParts {
     /// Connects with TLS if `is_encrypted`.
     pub(super) runtime: Runtime,
     pub(super) is_encrypted: bool,
-    pub(super) token: Option<TokenSource>,
+    pub(super) token: Option<CredentialSource>,
 }
 
 impl LoginOptions {
@@ -91,7 +91,7 @@ impl LoginOptions {
         Ok(LoginParts { address, runtime: runtime(&profile)?, is_encrypted, token })
     }
 
-    fn credentials(&self, profile: &Profile) -> Result<Option<TokenSource>, String> {
+    fn credentials(&self, profile: &Profile) -> Result<Option<CredentialSource>, String> {
         if let Some(given) = in_files(self.token_file.clone(), self.password_file.as_deref())? {
             return Ok(Some(given));
         }
@@ -99,26 +99,26 @@ impl LoginOptions {
             return tokens(move || Ok(token.trim().to_owned()));
         }
         if self.client_certificate.is_some() {
-            return Ok(Some(TokenSource::Certificate));
+            return Ok(Some(CredentialSource::Certificate));
         }
         if let Some(command) = profile.token_command.clone() {
             return tokens(move || output_of(&command));
         }
         let named = in_files(profile.token_file.clone(), profile.password_file.as_deref())?;
-        Ok(named.or(profile.client_certificate.as_ref().map(|_| TokenSource::Certificate)))
+        Ok(named.or(profile.client_certificate.as_ref().map(|_| CredentialSource::Certificate)))
     }
 }
 
 fn in_files(
     token: Option<PathBuf>,
     password: Option<&Path>,
-) -> Result<Option<TokenSource>, String> {
+) -> Result<Option<CredentialSource>, String> {
     match (token, password) {
         (Some(_), Some(_)) => {
             Err("log in with a token or with a password, not with both".to_owned())
         }
         (Some(file), None) => tokens(move || read(&file)),
-        (None, Some(file)) => Ok(Some(TokenSource::Password(read(file)?))),
+        (None, Some(file)) => Ok(Some(CredentialSource::Password(read(file)?))),
         (None, None) => Ok(None),
     }
 }
@@ -126,9 +126,9 @@ fn in_files(
 /// Returns a source of tokens, after trying it once.
 fn tokens(
     next: impl Fn() -> Result<String, String> + Send + Sync + 'static,
-) -> Result<Option<TokenSource>, String> {
+) -> Result<Option<CredentialSource>, String> {
     next()?;
-    Ok(Some(TokenSource::new(move || next().ok())))
+    Ok(Some(CredentialSource::new(move || next().ok())))
 }
 
 fn read(file: &Path) -> Result<String, String> {

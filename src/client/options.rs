@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::compression::Compression;
 use super::message::MessageId;
-use crate::access::TokenSource;
+use crate::access::CredentialSource;
 use crate::broker::{AccessMode, KeyRange, SubscriptionType};
 
 #[derive(Clone, Debug)]
@@ -26,7 +26,7 @@ pub struct ClientOptions {
     /// True if the runtime's network connects with TLS. Brokers are then asked for their TLS ports.
     pub is_encrypted: bool,
     /// The source of the tokens to log in with. `None`: the client does not log in.
-    pub token: Option<TokenSource>,
+    pub token: Option<CredentialSource>,
 }
 
 impl Default for ClientOptions {

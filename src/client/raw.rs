@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::error::ClientError;
 use super::message::OutgoingMessage;
-use crate::access::TokenSource;
+use crate::access::CredentialSource;
 use crate::pulsar_protocol::{
     Command, Frame, encode_command, encode_entry, encode_payload_command, next_frame, proto,
     reserve_for_next,
@@ -95,7 +95,10 @@ impl RawConnection {
 
 /// Returns the first command of a connection, with the client's token if it has one, and with the `host:port`
 /// of the broker that it wants to be passed on to.
-pub(super) fn connect_command(token: Option<&TokenSource>, through_to: Option<&str>) -> Command {
+pub(super) fn connect_command(
+    token: Option<&CredentialSource>,
+    through_to: Option<&str>,
+) -> Command {
     let (method, data) = credentials(token);
     Command::Connect(proto::CommandConnect {
         client_version: concat!("Seawall-", env!("CARGO_PKG_VERSION")).to_owned(),
@@ -112,8 +115,8 @@ pub(super) fn connect_command(token: Option<&TokenSource>, through_to: Option<&s
 }
 
 /// Returns the name of the login method and its data.
-fn credentials(token: Option<&TokenSource>) -> (&'static str, Option<Bytes>) {
-    match token.and_then(TokenSource::for_pulsar) {
+fn credentials(token: Option<&CredentialSource>) -> (&'static str, Option<Bytes>) {
+    match token.and_then(CredentialSource::for_pulsar) {
         Some((method, data)) => (method, Some(data.into())),
         None => ("none", None),
     }
@@ -121,7 +124,7 @@ fn credentials(token: Option<&TokenSource>) -> (&'static str, Option<Bytes>) {
 
 /// Returns the answer to a broker that asks for new credentials. `None` without a token: the connection can
 /// be used until the old one expires.
-pub(super) fn auth_response(token: Option<&TokenSource>) -> Option<Command> {
+pub(super) fn auth_response(token: Option<&CredentialSource>) -> Option<Command> {
     let (method, data) = token?.for_pulsar()?;
     Some(Command::AuthResponse(proto::CommandAuthResponse {
         response: Some(proto::AuthData {

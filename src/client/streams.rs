@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use tokio::sync::mpsc;
 use tonic::{Status, Streaming};
 
-use crate::access::TokenSource;
+use crate::access::CredentialSource;
 use crate::domain::TopicName;
 use crate::rpc::generated::public::read_stream_request::Start;
 use crate::rpc::generated::public::streams_client::StreamsClient;
@@ -35,7 +35,7 @@ pub struct StreamClient {
     runtime: Runtime,
     addresses: Vec<String>,
     name: String,
-    token: Option<TokenSource>,
+    token: Option<CredentialSource>,
 }
 
 /// A call in progress. Boxed because the compiler cannot prove that the future of an `AsyncFn` is
@@ -62,7 +62,7 @@ impl StreamClient {
     }
 
     /// Returns this client with a source of the tokens to log in with.
-    pub fn with_token(self, token: Option<TokenSource>) -> Self {
+    pub fn with_token(self, token: Option<CredentialSource>) -> Self {
         Self { token, ..self }
     }
 

@@ -9,7 +9,7 @@ use super::connection::refused;
 use super::error::ClientError;
 use super::options::ClientOptions;
 use super::pulsar_client::{PulsarClient, unexpected};
-use crate::access::TokenSource;
+use crate::access::CredentialSource;
 use crate::broker::transaction::{Participant, PeerRequest, Peers, TransactionError};
 use crate::domain::{TopicName, TransactionId};
 use crate::pulsar_protocol::proto::{ServerError, TxnAction};
@@ -167,7 +167,7 @@ pub struct BrokerPeers {
 
 impl BrokerPeers {
     /// Creates the peers without connecting to any. `token` proves this broker to them.
-    pub fn new(runtime: &Runtime, token: Option<TokenSource>) -> Self {
+    pub fn new(runtime: &Runtime, token: Option<CredentialSource>) -> Self {
         let options = ClientOptions { token, ..ClientOptions::default() };
         let client = PulsarClient::unconnected(runtime, options);
         Self { client, is_used: AtomicBool::new(false) }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::metrics::{ConnectionMetrics, TraceMetrics};
 use super::{Node, NodeConfig, NodeError};
-use crate::access::{PURPOSE_TRANSACTIONS, TokenSource};
+use crate::access::{CredentialSource, PURPOSE_TRANSACTIONS};
 use crate::broker::{Broker, BrokerAddresses, parse_listeners};
 use crate::client::BrokerPeers;
 use crate::connection::tls::TlsPort;
@@ -32,7 +32,8 @@ impl BrokerPart {
         let metadata = Arc::clone(&node.metadata);
         let broker = Broker::new(runtime.clone(), metadata, ledgers.clone(), config.broker.clone());
         let (gate, clock) = (Arc::clone(broker.gate()), runtime.clock.clone());
-        let token = TokenSource::new(move || gate.node_token(PURPOSE_TRANSACTIONS, clock.wall()));
+        let token =
+            CredentialSource::new(move || gate.node_token(PURPOSE_TRANSACTIONS, clock.wall()));
         let token = config.access.enabled.then_some(token);
         broker.set_peers(Arc::new(BrokerPeers::new(runtime, token)));
         node.health.watch_broker(&broker);

@@ -19,7 +19,7 @@ use super::parcels::{Caller, KeepAlive};
 use super::protocol::say;
 use super::received_body::ReceivedBody;
 use super::{CONNECTION_WINDOW_BYTES, FRAME_BYTES, PROTOCOL, STREAM_WINDOW_BYTES};
-use crate::access::TokenSource;
+use crate::access::CredentialSource;
 use crate::domain::Instant;
 use crate::reached;
 use crate::runtime::{Random, Runtime};
@@ -43,7 +43,7 @@ pub struct ChannelConfig {
     /// The protocol version sent with calls.
     pub protocol: u32,
     /// The source of the tokens sent with calls.
-    pub token: Option<TokenSource>,
+    pub token: Option<CredentialSource>,
 }
 
 impl Default for ChannelConfig {
@@ -273,7 +273,7 @@ impl Service<http::Request<Body>> for Channel {
     fn call(&mut self, mut request: http::Request<Body>) -> Self::Future {
         let inner = Arc::clone(&self.0);
         say(inner.config.protocol, request.headers_mut());
-        let authorization = inner.config.token.as_ref().and_then(TokenSource::authorization);
+        let authorization = inner.config.token.as_ref().and_then(CredentialSource::authorization);
         if let Some(value) = authorization.and_then(|text| HeaderValue::try_from(text).ok()) {
             request.headers_mut().insert(AUTHORIZATION, value);
         }

@@ -555,3 +555,16 @@ fn an_outage_of_storage_is_reported_and_ends() {
         assert!(ledgers < 20, "{ledgers} ledgers were created");
     });
 }
+
+#[test]
+fn entries_are_cached_once_the_log_has_readers() {
+    run(|| async {
+        let world = world();
+        let (ledger, recorder) = open(&world).await;
+        ledger.append(entries(0..1));
+        assert!(!world.context.cache.holds(recorder.positions(1).await[0]));
+        check_all(&ledger, 1).await;
+        ledger.append(entries(1..2));
+        assert!(world.context.cache.holds(recorder.positions(2).await[1]));
+    });
+}

@@ -9,7 +9,7 @@ use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use serde_json::Value;
 
-use crate::access::TokenSource;
+use crate::access::CredentialSource;
 use crate::cli::login::LoginParts;
 use crate::frontend::admin::{
     HttpAnswer, exchange_for, exchange_with, read_answer, reason_in, request_for,
@@ -48,7 +48,7 @@ fn without_scheme(url: &str) -> &str {
 pub(super) struct Connection {
     runtime: Runtime,
     url: String,
-    token: Option<TokenSource>,
+    token: Option<CredentialSource>,
 }
 
 impl Connection {
@@ -97,7 +97,7 @@ impl Connection {
         let body = Bytes::from(body.map(Value::to_string).unwrap_or_default());
         let (mut http, mut path) = (self.url.clone(), path.to_owned());
         for _ in 0..=REDIRECTIONS_MAX {
-            let authorization = self.token.as_ref().and_then(TokenSource::authorization);
+            let authorization = self.token.as_ref().and_then(CredentialSource::authorization);
             let (method, body) = (method.clone(), body.clone());
             let authorization = authorization.as_deref();
             let exchange = exchange_for(&self.runtime, method, &http, &path, body, authorization);
@@ -150,7 +150,7 @@ impl Connection {
             out.flush().map_err(text)?;
             Ok(Ok(bytes))
         };
-        let authorization = self.token.as_ref().and_then(TokenSource::authorization);
+        let authorization = self.token.as_ref().and_then(CredentialSource::authorization);
         let request = request_for(Method::POST, Bytes::new(), authorization.as_deref());
         let (runtime, url) = (&self.runtime, &self.url);
         let asking = async { exchange_with(runtime, url, path, request?, read).await };

@@ -8,7 +8,7 @@ use serde_json::json;
 use super::WorkloadContext;
 use super::registers::metadata;
 use super::session::{SendOutcome, SessionError, WorkloadClient};
-use crate::access::{AccessConfig, SigningKey, TokenSource, revoke_token};
+use crate::access::{AccessConfig, CredentialSource, SigningKey, revoke_token};
 use crate::broker::{Policies, PolicyLevel, PolicyStore};
 use crate::domain::TopicName;
 use crate::simulator::guest_history::{GuestMessage, GuestToken};
@@ -126,7 +126,7 @@ async fn visit_once(
     index: usize,
 ) -> Result<(), SessionError> {
     let token = token.to_owned();
-    let source = TokenSource::new(move || Some(token.clone()));
+    let source = CredentialSource::new(move || Some(token.clone()));
     let client = WorkloadClient::connect_as(context, Some(source)).await?;
     let producer = client.producer(TOPIC, 1).await?;
     while !context.stop.is_triggered() {

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::WorkloadContext;
-use crate::access::TokenSource;
+use crate::access::CredentialSource;
 use crate::broker::SubscriptionType;
 use crate::client::{
     ClientError, ClientOptions, Consumer, ConsumerOptions, Message, MessageId, OutgoingMessage,
@@ -147,7 +147,7 @@ impl WorkloadClient {
     /// Connects to one of the run's brokers and logs in, if there is a token.
     pub async fn connect_as(
         context: &WorkloadContext,
-        token: Option<TokenSource>,
+        token: Option<CredentialSource>,
     ) -> Result<Self, SessionError> {
         let options = ClientOptions {
             token,

@@ -27,7 +27,7 @@ use super::connection::Reached;
 use super::paths::{SubscriptionPath, TopicPath};
 use super::refusal::Refusal;
 use super::table::{GET, Table};
-use crate::access::{Right, TokenSource};
+use crate::access::{CredentialSource, Right};
 use crate::client::{ClientError, ClientOptions, PulsarClient};
 use crate::domain::TopicName;
 use crate::pulsar_protocol::proto::ServerError;
@@ -132,7 +132,7 @@ async fn connect(
         None => token_of(uri),
     };
     let token = token.map(str::to_owned);
-    let token = token.map(|token| TokenSource::new(move || Some(token.clone())));
+    let token = token.map(|token| CredentialSource::new(move || Some(token.clone())));
     let options = ClientOptions { token, ..ClientOptions::default() };
     let address = &state.addresses()?.pulsar;
     PulsarClient::connect(&state.runtime, address, options).await.map_err(refusal)
