@@ -5,6 +5,8 @@ the sources are the same. Writes the results to docs/internals/verification.md.
     full.py              run the checks that have not passed yet
     full.py PART...      run these parts only, again if they have passed
     full.py list         print the parts
+
+SEAWALL_BINARY names another build of the same sources, such as a release build, whose campaigns take less time.
 """
 
 import datetime, json, os, re, subprocess, sys, time
@@ -16,7 +18,9 @@ import planted  # noqa: E402
 ROOT = planted.ROOT
 DOCUMENT = ROOT / "docs/internals/verification.md"
 BEGIN, END = "<!-- begin: just full -->", "<!-- end: just full -->"
-SEAWALL = "target/proof/seawall --log off"
+PROGRAM = os.environ.get("SEAWALL_BINARY", "target/proof/seawall")
+SEAWALL = f"{PROGRAM} --log off"
+FAST = "" if "SEAWALL_BINARY" in os.environ else "cargo build --release && SEAWALL_BINARY=target/release/seawall"
 
 
 def campaign(name, seeds, options, finds=r"\d+ seeds on .* failed"):
@@ -36,7 +40,8 @@ PARTS = [
     campaign("twice on cluster", 300, "--topology cluster --twice"),
     campaign("twice on swarm", 300, "--topology swarm --twice"),
     campaign("swarms", 1000, "--topology swarm"),
-    ("swarms with every workload", f"{SEAWALL} sim run --for 20m --topology swarm --with keys=true --with tables=true --with transfers=true --with guests=true --with features=true", r"\d+ seeds on .* failed"),
+    # One seed in 267 has all four workloads.
+    campaign("swarms with every feature", 280_000, "--topology swarm --with keys=true --with tables=true --with transfers=true --with features=true"),
     campaign("wrong clocks", 200, "--topology swarm --profile clock"),
     campaign("mixed versions", 200, "--topology swarm --versions mixed"),
     ("crash states", f"{SEAWALL} sim crash-states", r"PASSED .*"),
@@ -52,7 +57,7 @@ PARTS = [
     ("explanations", ".ci/clients/long/run why", None),
     ("order of keys", ".ci/clients/long/run keys", r"ok, (.*)"),
     ("delayed messages", ".ci/clients/long/run delays", r"ok, (.*)"),
-    ("compaction", "cargo build --release && SEAWALL_BINARY=target/release/seawall .ci/clients/long/run compaction", r"ok, (.*)"),
+    ("compaction", f"{FAST} .ci/clients/long/run compaction", r"ok, (.*)"),
     ("transactions on three nodes", ".ci/clients/long/run transactions", r"\d+ messages copied .*"),
 ]
 # Hours; only on request.
@@ -62,7 +67,7 @@ OPTIONAL = [("mutation testing", "just mutation", r"^\d+ mutants.*")]
 def run(name, command, finds, kept):
     """Runs a part, with its output in a file. Returns its result, or None if it failed."""
     log = kept / (re.sub(r"\W+", "-", name) + ".log")
-    environment = dict(os.environ, SEAWALL_BINARY="target/proof/seawall", SEAWALL_PLANTED_BINARY="target/proof/planted")
+    environment = dict(os.environ, SEAWALL_BINARY=PROGRAM, SEAWALL_PLANTED_BINARY="target/proof/planted")
     environment.pop("RUSTFLAGS", None)  # would replace --cfg madsim
     with log.open("w") as out:
         done = subprocess.run(["bash", "-o", "pipefail", "-c", command.replace("KEPT", str(kept))], cwd=ROOT, env=environment,
@@ -99,7 +104,8 @@ def main(*wanted):
     kept = planted.TARGET / "full" / sources
     kept.mkdir(parents=True, exist_ok=True)
     state = kept / "passed.json"
-    passed = json.loads(state.read_text()) if state.exists() else {}
+    read = lambda: json.loads(state.read_text()) if state.exists() else {}
+    passed = read()
     git = lambda *words: subprocess.check_output(["git", *words], cwd=ROOT, text=True).strip()
     commit = git("rev-parse", "--short", "HEAD") + (" with changes" if git("status", "--porcelain", "-uno") else "")
     failed = []
@@ -107,6 +113,7 @@ def main(*wanted):
         print(f"== {name} ({time.strftime('%T')})", flush=True)
         began = time.monotonic()
         result = run(name, *parts[name], kept)
+        passed = read()  # another call may have run other parts meanwhile
         if result is None:
             failed.append(name)
             passed.pop(name, None)

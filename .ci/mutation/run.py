@@ -24,7 +24,7 @@ PROFILE = ["--config", "profile.dev.package.seawall.opt-level=1"]
 MEMORY = 6 << 30  # bytes of address space: a mutant that never stops may eat without end
 SECONDS = float(os.environ.get("SEAWALL_MUTATION_SECONDS", "60"))  # of tests against one mutant
 SEEDS = int(os.environ.get("SEAWALL_MUTATION_SEEDS", "16"))  # of the swarm, each a test
-FOLDERS = ["src/ledger", "src/bookie/journal", "src/metadata/consensus", "src/broker/cursor"]
+FOLDERS = ["src/ledger", "src/bookie/journal", "src/metadata/consensus", "src/broker/cursor", "src/broker/topic_state"]
 
 
 def folder(file):

@@ -378,7 +378,8 @@ fn acknowledgements_survive_and_hold_back_trimming() {
         assert_eq!(third.stats().ledgers.len(), 1);
         third.close().await;
         third.delete().await.unwrap();
-        let gone = super::open(world.context.clone(), "t", false, Arc::new(|_| ())).await;
+        let gone =
+            super::open(world.context.clone(), "t", false, super::testing::listener(drop)).await;
         assert_eq!(gone.err(), Some(ManagedLedgerError::NotFound));
     });
 }
