@@ -273,7 +273,7 @@ impl PulsarClient {
         self.connection(Way::Direct(strip_scheme(address).to_owned())).await
     }
 
-    pub(super) fn runtime(&self) -> &Runtime {
+    pub fn runtime(&self) -> &Runtime {
         &self.0.runtime
     }
 

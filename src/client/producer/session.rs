@@ -27,6 +27,8 @@ struct Pending {
     is_batch: bool,
     tickets: Vec<Ticket>,
     deadline: Instant,
+    /// An earlier attempt may have been stored, whatever the answer to this one.
+    is_repeated: bool,
 }
 
 impl Pending {
@@ -301,7 +303,14 @@ impl Session {
         };
         self.next_sequence_id += tickets.len() as u64;
         let deadline = clock.now() + self.options.send_limit;
-        let pending = Pending { sequence_id, frame: frame.clone(), is_batch, tickets, deadline };
+        let pending = Pending {
+            sequence_id,
+            frame: frame.clone(),
+            is_batch,
+            tickets,
+            deadline,
+            is_repeated: false,
+        };
         self.pending.push_back(pending);
         // If the connection is lost, the event that ends the session follows.
         let _ = self.connection.send(frame).await;
@@ -342,7 +351,12 @@ impl Session {
             return true;
         }
         if is_head && let Some(head) = self.pending.pop_front() {
-            head.resolve(&Err(SendError::Rejected(error)));
+            let outcome = if head.is_repeated {
+                SendError::Unknown(format!("refused when it was sent again: {error}"))
+            } else {
+                SendError::Rejected(error)
+            };
+            head.resolve(&Err(outcome));
         }
         false
     }
@@ -408,7 +422,8 @@ impl Session {
                 }
             }
         }
-        for pending in &self.pending {
+        for pending in &mut self.pending {
+            pending.is_repeated = true;
             if self.connection.send(pending.frame.clone()).await.is_err() {
                 // The new session is lost too, and the event for that follows.
                 return;

@@ -1,5 +1,7 @@
 //! Tests of unexpected receipts, with a scripted broker.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::client::scripted_broker::{self, BROKER, Open};
@@ -31,10 +33,16 @@ fn receipts_for(command: &Command, receipts: Receipts) -> Option<Vec<Command>> {
 /// Sends messages one by one, each after the outcome of the previous one. Returns the entry ids or
 /// errors.
 fn outcomes(messages: usize, receipts: Receipts) -> Vec<Result<i64, SendError>> {
+    outcomes_of_script(messages, move |command| receipts_for(command, receipts))
+}
+
+fn outcomes_of_script(
+    messages: usize,
+    script: impl Fn(&Command) -> Option<Vec<Command>> + Clone + Send + Sync + 'static,
+) -> Vec<Result<i64, SendError>> {
     World::run(1, WorldSettings::default(), move |world| async move {
         let node = world.create_node("broker", "broker");
-        let script = move |command: &Command| receipts_for(command, receipts);
-        node.start(move |runtime| scripted_broker::serve(runtime, script, Open::default()));
+        node.start(move |runtime| scripted_broker::serve(runtime, script.clone(), Open::default()));
         let client_node = world.create_node("client", "client");
         let runtime = client_node.runtime();
         let sending = async move {
@@ -73,6 +81,28 @@ fn a_receipt_from_nowhere_ends_the_producer() {
     let results = outcomes(2, |sequence_id| vec![sequence_id + 5]);
     assert!(
         matches!(results[..], [Err(SendError::Violation(_)), Err(SendError::Rejected(_))]),
+        "{results:?}"
+    );
+}
+
+#[test]
+fn a_refused_repetition_leaves_the_outcome_unknown() {
+    let has_failed = Arc::new(AtomicBool::new(false));
+    let results = outcomes_of_script(2, move |command| {
+        let Command::Send(send) = command else { return None };
+        let error = match has_failed.swap(true, Ordering::Relaxed) {
+            false => proto::ServerError::PersistenceError,
+            true => proto::ServerError::NotAllowedError,
+        };
+        Some(vec![Command::SendError(proto::CommandSendError {
+            producer_id: send.producer_id,
+            sequence_id: send.sequence_id,
+            error: error.into(),
+            message: String::new(),
+        })])
+    });
+    assert!(
+        matches!(results[..], [Err(SendError::Unknown(_)), Err(SendError::Rejected(_))]),
         "{results:?}"
     );
 }
