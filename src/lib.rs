@@ -10,7 +10,7 @@ compile_error!(
 pub mod access;
 /// Stores entries of ledgers it does not understand.
 pub mod bookie;
-/// Topics, cursors, subscriptions; knows no client protocol.
+/// Topics, cursors, subscriptions; stores messages in Pulsar's format, but knows no commands.
 pub mod broker;
 /// The words a person types.
 pub mod cli;

@@ -530,10 +530,7 @@ pub const MARKS: &[ListedMark] = &[
         "rpc: a message was not completed in time",
     ),
     seeds(40, "rpc: a service was asked for before it had started"),
-    hard(
-        "two brokers add different schemas to one topic in the same moment",
-        "schema registry: two schemas were added at the same time",
-    ),
+    seeds(300, "schema registry: two schemas were added at the same time"),
     unit(
         "managed_ledger::tests::a_deposed_owner_claims",
         "state: a deposed owner would have claimed a value",

@@ -61,6 +61,17 @@ pub(in crate::broker) trait LedgerEvents: WriterEvents {
     fn send(&self, event: LedgerEvent);
 }
 
+/// Ledger ids are never reused, so late events of a former ledger are recognized.
+impl<T: LedgerEvents + Send + Sync> WriterEvents for T {
+    fn confirmed(&self, ledger: LedgerId, up_to: EntryId) {
+        self.send(LedgerEvent::Confirmed(ledger, up_to));
+    }
+
+    fn ended(&self, ledger: LedgerId, _last_confirmed: EntryId, reason: WriterEnd) {
+        self.send(LedgerEvent::WriterEnded(ledger, reason));
+    }
+}
+
 /// Lock order: cursors, chain, one cursor or compaction, the topic's state.
 pub(super) struct Shared {
     pub(super) context: BrokerContext,

@@ -12,8 +12,6 @@ use super::handle::Executor;
 use super::job::Job;
 use super::task::TopicTask;
 use crate::broker::managed_ledger::{LedgerEvent, LedgerEvents};
-use crate::domain::{EntryId, LedgerId};
-use crate::ledger::{WriterEnd, WriterEvents};
 use crate::runtime::{Mailbox, MailboxSender, Mutex};
 
 /// Finished jobs handled in one turn.
@@ -102,17 +100,10 @@ impl Executor for Inbox {
 /// events are rare.
 impl LedgerEvents for Inbox {
     fn send(&self, event: LedgerEvent) {
-        self.mailbox.execute(Command::Ledger(event));
-    }
-}
-
-impl WriterEvents for Inbox {
-    fn confirmed(&self, ledger: LedgerId, up_to: EntryId) {
-        self.execute(Command::Ledger(LedgerEvent::Confirmed(ledger, up_to)));
-    }
-
-    fn ended(&self, ledger: LedgerId, _last_confirmed: EntryId, reason: WriterEnd) {
-        self.send(LedgerEvent::WriterEnded(ledger, reason));
+        match event {
+            LedgerEvent::Confirmed(..) => self.execute(Command::Ledger(event)),
+            _ => self.mailbox.execute(Command::Ledger(event)),
+        }
     }
 }
 

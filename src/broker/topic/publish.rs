@@ -3,6 +3,7 @@
 
 use std::sync::atomic::Ordering;
 
+use super::command::Command;
 use super::job::Finished;
 use super::message_rules::MessageRules;
 use super::task::TopicTask;
@@ -13,6 +14,19 @@ use crate::broker::topic_state::{StateError, StateName};
 use crate::{invariant, reached};
 
 impl TopicTask {
+    /// Executes a publish or its confirmation on the task of its sender. Returns whether the topic's own task must
+    /// continue: it starts jobs, serves consumers and keeps the time.
+    pub(super) fn short_turn(&mut self, command: Command) -> bool {
+        self.begin_turn();
+        self.execute(command);
+        self.end_turn();
+        self.ended
+            || self.has_new_data
+            || !self.jobs.is_empty()
+            || self.appender.next_deadline().is_some_and(|due| due < self.wake_at)
+            || self.next_release().is_some_and(|due| due < self.wake_at)
+    }
+
     pub(super) fn publish(&mut self, key: ProducerKey, mut entries: Vec<Publish>, admitted: bool) {
         let rules = MessageRules::of(&self.policies, &self.shared.name);
         let Some((place, error)) = rules.first_refused(&entries).filter(|_| admitted) else {
@@ -66,6 +80,28 @@ impl TopicTask {
             judged.push(NewEntry { producer: key, publish, refused });
         }
         self.admit_entries(judged.into_iter());
+    }
+
+    /// Puts new entries into the turn's batch, unless they must wait.
+    pub(super) fn admit_entries(&mut self, entries: impl Iterator<Item = NewEntry>) {
+        if self.has_publish_limit() {
+            self.hold_entries(entries)
+        } else {
+            self.batch.extend(entries)
+        }
+    }
+
+    /// Appends the turn's batch, continues what waited for outcomes, and sends them.
+    pub(super) fn end_turn(&mut self) {
+        if !self.ended {
+            self.release_entries();
+            self.write_log();
+            self.follow_deduplication_policy();
+            self.advance_access();
+            self.advance_termination();
+            self.close_when_drained();
+        }
+        self.send_outcomes();
     }
 
     /// Returns whether every entry has its outcome.

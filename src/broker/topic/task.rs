@@ -177,7 +177,7 @@ impl TopicTask {
         self.producers.prefetch();
     }
 
-    fn begin_turn(&mut self) {
+    pub(super) fn begin_turn(&mut self) {
         self.now = self.runtime.clock.now();
         self.wall = self.runtime.clock.wall();
         if self.policies.refresh() {
@@ -210,19 +210,6 @@ impl TopicTask {
         }
     }
 
-    /// Executes a command on the task of its sender. Returns whether the topic's own task must
-    /// continue: it starts jobs, serves consumers and keeps the time.
-    pub(super) fn short_turn(&mut self, command: Command) -> bool {
-        self.begin_turn();
-        self.execute(command);
-        self.end_turn();
-        self.ended
-            || self.has_new_data
-            || !self.jobs.is_empty()
-            || self.appender.next_deadline().is_some_and(|due| due < self.wake_at)
-            || self.next_release().is_some_and(|due| due < self.wake_at)
-    }
-
     pub(super) fn next_deadline(&self) -> Instant {
         let subscriptions = self.subscriptions.values();
         let due = subscriptions.flat_map(|one| one.retry_at.into_iter().chain(one.expires_at));
@@ -234,7 +221,7 @@ impl TopicTask {
             .fold(self.trim_at, Instant::min)
     }
 
-    fn execute(&mut self, command: Command) {
+    pub(super) fn execute(&mut self, command: Command) {
         if self.ended {
             // Dropping the replies notifies the callers.
             return;
@@ -333,18 +320,6 @@ impl TopicTask {
             Finished::Rolled(step) => self.appender.stepped(step, self.now),
             Finished::LedgerClosed(result) => self.ledger_closed(result),
         }
-    }
-
-    fn end_turn(&mut self) {
-        if !self.ended {
-            self.release_entries();
-            self.write_log();
-            self.follow_deduplication_policy();
-            self.advance_access();
-            self.advance_termination();
-            self.close_when_drained();
-        }
-        self.send_outcomes();
     }
 
     fn on_time(&mut self) {

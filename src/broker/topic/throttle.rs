@@ -40,13 +40,15 @@ impl TopicTask {
         }
     }
 
-    /// Puts new entries into the turn's batch, or lets them wait for the publish limit.
-    pub(super) fn admit_entries(&mut self, entries: impl Iterator<Item = NewEntry>) {
-        let is_unlimited = self.throttle.publish.available(self.now) == (u64::MAX, u64::MAX);
-        if is_unlimited && !self.shared.tenant.has_rate() && self.throttle.held.is_empty() {
-            self.batch.extend(entries);
-            return;
-        }
+    /// Returns whether new entries may have to wait.
+    pub(super) fn has_publish_limit(&self) -> bool {
+        self.throttle.publish.available(self.now) != (u64::MAX, u64::MAX)
+            || self.shared.tenant.has_rate()
+            || !self.throttle.held.is_empty()
+    }
+
+    /// Lets new entries wait for the publish limit.
+    pub(super) fn hold_entries(&mut self, entries: impl Iterator<Item = NewEntry>) {
         let was_waiting = !self.throttle.held.is_empty();
         for mut entry in entries {
             let held = self.throttle.held_of.entry(entry.producer).or_default();

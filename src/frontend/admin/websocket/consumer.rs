@@ -174,9 +174,14 @@ impl Session {
         settings: Settings,
         clock: Clock,
     ) -> Result<Self, ClientError> {
+        let mut options = settings.options.clone();
+        if options.name.is_empty() {
+            // All sessions come from this host, so only the name tells them apart for the subscribe rate.
+            options.name = format!("websocket-{:08x}", client.runtime().random.next() as u32);
+        }
         let mut parts = Vec::new();
         for part in client.topic_parts(&topic.to_string()).await? {
-            parts.push(client.consumer(&part, subscription, settings.options.clone()).await?);
+            parts.push(client.consumer(&part, subscription, options.clone()).await?);
         }
         let room = if settings.pulls { 0 } else { u64::from(settings.options.receiver_queue) };
         let returning = Vec::new();
