@@ -248,14 +248,15 @@ impl JournalWriter {
     }
 
     /// Waits until `sync` has ended or enough is queued for another group, in addition to the group
-    /// being synced. In the second case encodes the next group, writes all of it but the first
-    /// page, and returns it.
+    /// being synced. In the second case encodes and returns the next group. While the sync lasts, writes
+    /// all of it but the first page.
     async fn write_ahead(&mut self, sync: &mut Operation, syncing: usize) -> Option<Group> {
         let part = self.shared.config.journal_group_bytes / AHEAD_PART;
         tokio::select! {
             biased;
-            _ = sync.wait() => return None,
+            // First: answering many topics can outlast a sync, and the disk must not wait for it.
             () = self.wait_for_items(syncing + part.max(GROUP_ALIGNMENT)) => {}
+            _ = sync.wait() => return None,
         }
         let queued = self.queue().bytes().saturating_sub(syncing) as u64;
         let length = queued.min(self.shared.config.journal_group_bytes as u64);
@@ -270,7 +271,7 @@ impl JournalWriter {
             return None;
         }
         let mut group = self.finish_group(items);
-        if group.last_write.len() > GROUP_ALIGNMENT {
+        if group.last_write.len() > GROUP_ALIGNMENT && !sync.start().await {
             reached!("bookie: journal group written ahead");
             let rest = group.last_write.split_off(GROUP_ALIGNMENT);
             let (file, offset) = (self.file.clone(), group.start.offset + GROUP_ALIGNMENT as u64);

@@ -81,7 +81,12 @@ pub fn measure(
 ) -> Result<Vec<Measurement>, BenchError> {
     let mut measurements = Vec::new();
     for round in 1..=config.rounds {
-        for scenario in &config.scenarios {
+        // A run inherits the state of memory and disk from the one before, so the order alternates.
+        let mut in_order: Vec<_> = config.scenarios.iter().collect();
+        if round.is_multiple_of(2) {
+            in_order.reverse();
+        }
+        for scenario in in_order {
             for side in &config.sides {
                 begin(scenario, *side, round);
                 if let Some(result) = scenarios::run(scenario, *side, config)? {
