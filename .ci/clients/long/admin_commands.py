@@ -103,7 +103,9 @@ def problem(node, command, printed, path=None, answer=None):
 def main():
     groups = sys.argv[1:]
     problems = 0
-    os.environ.update(ACCESS)
+    key = tempfile.NamedTemporaryFile(buffering=0)
+    key.write(os.urandom(32).hex().encode())
+    os.environ.update(ACCESS, SEAWALL_ACCESS_TOKEN_KEYS=key.name)
     with tempfile.TemporaryDirectory() as folder, Node(f"{folder}/node") as node:
         commands = [row for row in COMMANDS if not groups or row[0].split()[0] in groups]
         for command, *expected in commands:
