@@ -40,8 +40,9 @@ PARTS = [
     campaign("twice on cluster", 300, "--topology cluster --twice"),
     campaign("twice on swarm", 300, "--topology swarm --twice"),
     campaign("swarms", 1000, "--topology swarm"),
-    # One seed in 267 has all four workloads.
-    campaign("swarms with every feature", 280_000, "--topology swarm --with keys=true --with tables=true --with transfers=true --with features=true"),
+    # One seed in five has this workload, and one in 267 all four others.
+    campaign("swarms with features", 5200, "--topology swarm --with features=true"),
+    campaign("swarms with the other workloads", 280_000, "--topology swarm --with keys=true --with tables=true --with transfers=true --with guests=true"),
     campaign("wrong clocks", 200, "--topology swarm --profile clock"),
     campaign("mixed versions", 200, "--topology swarm --versions mixed"),
     ("crash states", f"{SEAWALL} sim crash-states", r"PASSED .*"),

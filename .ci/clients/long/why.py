@@ -53,7 +53,7 @@ def unacknowledged_of_the_subscription(node, client, topic):
     admin(node, "POST", f"{topic}/maxUnackedMessagesOnSubscription", 2)
     subscribe(client, topic)
     publish(client, topic, 3)
-    return "unacknowledged messages per subscription is reached: its consumers hold 2 messages"
+    return "unacknowledged messages per subscription is reached: 2 messages are not acknowledged"
 
 
 def key_held(node, client, topic):

@@ -16,17 +16,26 @@ const STEP_MS: u64 = 256;
 /// for any delay.
 const NEAR_MS: u64 = 5 * 60 * 1000;
 
+#[derive(Debug)]
+struct Group {
+    entries: RoaringBitmap,
+    first_due: WallTime,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Delayed {
-    groups: BTreeMap<(WallTime, LedgerId), RoaringBitmap>,
+    groups: BTreeMap<(WallTime, LedgerId), Group>,
     entries: u64,
 }
 
 impl Delayed {
     /// Adds an entry that is due at `due`, later than `now`.
     pub(super) fn insert(&mut self, position: Position, due: WallTime, now: WallTime) {
-        let group = self.groups.entry((look_at(due, now), position.ledger)).or_default();
-        if group.insert(entry_of(position)) {
+        let group = self.groups.entry((look_at(due, now), position.ledger));
+        let group =
+            group.or_insert_with(|| Group { entries: RoaringBitmap::new(), first_due: due });
+        group.first_due = group.first_due.min(due);
+        if group.entries.insert(entry_of(position)) {
             self.entries += 1;
         }
     }
@@ -38,7 +47,7 @@ impl Delayed {
 
     /// Returns the size of the index in bytes.
     pub(super) fn bytes(&self) -> u64 {
-        self.groups.values().map(|group| group.serialized_size() as u64).sum()
+        self.groups.values().map(|group| group.entries.serialized_size() as u64).sum()
     }
 
     /// Returns the next time at which entries may be due.
@@ -46,16 +55,21 @@ impl Delayed {
         self.groups.first_key_value().map(|((at, _), _)| *at)
     }
 
+    /// Returns the time at which the first entry is due. Looks at every group.
+    pub(super) fn first_due(&self) -> Option<WallTime> {
+        self.groups.values().map(|group| group.first_due).min()
+    }
+
     /// Removes and returns the next entry if it is time to look at it.
     pub(super) fn take(&mut self, now: WallTime) -> Option<Position> {
         let mut first = self.groups.first_entry().filter(|group| group.key().0 <= now)?;
         let ledger = first.key().1;
-        let entry = first.get().min();
+        let entry = first.get().entries.min();
         if let Some(entry) = entry {
-            first.get_mut().remove(entry);
+            first.get_mut().entries.remove(entry);
             self.entries -= 1;
         }
-        if first.get().is_empty() {
+        if first.get().entries.is_empty() {
             first.remove();
         }
         entry.map(|entry| Position::new(ledger, EntryId(i64::from(entry))))

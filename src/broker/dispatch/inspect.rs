@@ -27,7 +27,7 @@ pub enum IdleReason {
     NoRoom,
     /// A read failed and will be retried soon.
     StorageFailed,
-    /// Everything that is due was delivered. More may be due at this time.
+    /// Everything that is due was delivered. More is due at this time.
     Delayed(WallTime),
     /// More messages are delayed than the index may hold.
     TooManyDelayed,
@@ -88,7 +88,7 @@ impl Machine {
         if self.read.is_some() {
             IdleReason::Reading
         } else if self.replay.is_empty() && self.parked() == 0 && !self.has_new() {
-            match self.delayed.next() {
+            match self.delayed.first_due() {
                 Some(at) => IdleReason::Delayed(at),
                 None => IdleReason::NothingToDeliver,
             }

@@ -210,7 +210,7 @@ fn delayed_entries_wait_and_others_pass_them() {
     assert_eq!(machine.delayed(), 2);
     let due = machine.next_due().expect("the second one");
     assert!(due > NOW && due.0 < NOW.0 + 1000);
-    assert_eq!(machine.idle_reason(), IdleReason::Delayed(due));
+    assert_eq!(machine.idle_reason(), IdleReason::Delayed(WallTime(NOW.0 + 1)));
     assert_eq!(read_again(&machine.on(Event::Due, due)), [2]);
     let effects = answer(&mut machine, vec![delayed(2, 1)], due);
     assert_eq!(entries_given(&effects), [(1, vec![2])]);
@@ -222,6 +222,15 @@ fn delayed_entries_wait_and_others_pass_them() {
     assert_eq!(read_again(&machine.on(Event::Due, due)), [0]);
     assert_eq!(entries_given(&answer(&mut machine, vec![delayed(0, 5000)], due)), [(1, vec![0])]);
     assert_eq!((machine.delayed(), machine.next_due()), (0, None));
+}
+
+#[test]
+fn a_long_delay_is_explained_with_its_end() {
+    let mut machine = machine(SubscriptionType::Shared, 1);
+    join(&mut machine, 1, 0, 10);
+    let due = WallTime(NOW.0 + 3_600_000);
+    answer(&mut machine, vec![EntryInfo { deliver_at: Some(due), ..info(0) }], NOW);
+    assert_eq!(machine.idle_reason(), IdleReason::Delayed(due));
 }
 
 #[test]
