@@ -1,6 +1,7 @@
 //! The tally of runs in the index: a mismatch causes a rebuild, and a crash causes no mismatch.
 
 use super::*;
+use crate::bookie::storage::{LocationIndex, RunBuilder};
 use crate::runtime::real::runtime;
 use crate::runtime::{
     IndexChange, IndexError, IndexFactoryDriver, OrderedIndex, OrderedIndexFactory,
@@ -131,4 +132,18 @@ async fn a_crash_costs_no_index() {
     }
     bookie.stop().await;
     folder.remove().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn copies_of_single_entries_leave_the_rest_of_their_run() {
+    let folder = stopped().await;
+    let index = LocationIndex::new(open_index(&folder).await);
+    let ledger = LedgerId(9);
+    for (log, entries) in [(1, 0..6), (2, 1..2), (3, 3..4)] {
+        let mut runs = RunBuilder::default();
+        entries.for_each(|id| runs.record(ledger, EntryId(id), log, id as u64 * 10, 10));
+        index.insert(&runs.finish()).unwrap();
+    }
+    let log_of = |id| index.find(ledger, EntryId(id)).unwrap().map(|run| run.log);
+    assert_eq!([0, 1, 2, 3, 4, 5].map(log_of), [1, 2, 1, 3, 1, 1].map(Some));
 }
