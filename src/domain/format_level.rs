@@ -8,10 +8,12 @@
 //! | 3 | 3: the same, then attributes | as level 2 | as level 2 | 3 |
 //! | 4 | 4: the same | as level 2 | as level 2 | 4 |
 //! | 5 | 5: the same | as level 2 | as level 2 | 5 |
+//! | 6 | 6: the same | as level 2 | as level 2 | 6 |
 //!
 //! From level 4 on, brokers store the times of delayed messages, which older versions would take for a
 //! subscription. From level 5 on, bookies keep entries in journal files, which older versions would
-//! reuse.
+//! reuse. From level 6 on, entries may hold Kafka's record batches, which older versions would deliver
+//! to Pulsar's clients as they are.
 //!
 //! Every node reads all levels up to its newest, recognized by the magic numbers in the data, and
 //! writes the configured level. Formats not listed in the table are the same at all levels. A
@@ -32,6 +34,8 @@ pub enum FormatLevel {
     Four,
     /// Entries kept in journal files.
     Five,
+    /// Kafka's record batches in entries.
+    Six,
 }
 
 /// The formats written at a level: one row of the table.
@@ -49,9 +53,10 @@ pub struct StoredFormats {
 
 impl FormatLevel {
     /// All levels in ascending order.
-    pub const ALL: [Self; 5] = [Self::One, Self::Two, Self::Three, Self::Four, Self::Five];
+    pub const ALL: [Self; 6] =
+        [Self::One, Self::Two, Self::Three, Self::Four, Self::Five, Self::Six];
     /// The default level.
-    pub const NEWEST: Self = Self::Five;
+    pub const NEWEST: Self = Self::Six;
 
     /// Returns the number used in the configuration.
     pub const fn number(self) -> u32 {
@@ -61,6 +66,7 @@ impl FormatLevel {
             Self::Three => 3,
             Self::Four => 4,
             Self::Five => 5,
+            Self::Six => 6,
         }
     }
 
@@ -86,6 +92,7 @@ impl FormatLevel {
             Self::Three => StoredFormats { entry_header: 3, cookie: 3, ..Self::Two.stored() },
             Self::Four => StoredFormats { entry_header: 4, cookie: 4, ..Self::Two.stored() },
             Self::Five => StoredFormats { entry_header: 5, cookie: 5, ..Self::Two.stored() },
+            Self::Six => StoredFormats { entry_header: 6, cookie: 6, ..Self::Two.stored() },
         }
     }
 
@@ -93,7 +100,7 @@ impl FormatLevel {
     pub const fn of_records(self) -> Self {
         match self {
             Self::One => Self::One,
-            Self::Two | Self::Three | Self::Four | Self::Five => Self::Two,
+            _ => Self::Two,
         }
     }
 
@@ -165,7 +172,7 @@ mod tests {
         assert_eq!(FormatLevel::ALL.last(), Some(&FormatLevel::NEWEST));
         assert_eq!(FormatLevel::of_number(1), Some(FormatLevel::One));
         assert_eq!(FormatLevel::of_number(0), None);
-        assert_eq!(FormatLevel::of_number(6), None);
+        assert_eq!(FormatLevel::of_number(FormatLevel::NEWEST.number() + 1), None);
     }
 
     #[test]

@@ -19,7 +19,7 @@ pub const FORMER: Formats = Formats::of_version_with(FormatLevel::Four);
 /// This version right after an upgrade: still writes the previous level.
 pub const UPGRADED: Formats = Formats::writing(FormatLevel::Four);
 /// This version, writing the newest level.
-pub const RAISED: Formats = Formats::writing(FormatLevel::Five);
+pub const RAISED: Formats = Formats::writing(FormatLevel::Six);
 
 /// Maximum random draws per change; exceeds the number of nodes and any need.
 const CHANGE_DRAWS_MAX: u64 = 1 << 8;
