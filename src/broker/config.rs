@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::bundle_log::SharingConfig;
 use super::ownership::bundle::BUNDLES_OF_NAMESPACE_MAX;
 use super::policies::PolicyDefaults;
 use crate::access::Gate;
@@ -84,6 +85,8 @@ settings! {
         pub defaults: PolicyDefaults = PolicyDefaults::default(),
         #[flatten]
         pub ownership: OwnershipConfig = OwnershipConfig::default(),
+        #[flatten]
+        pub sharing: SharingConfig = SharingConfig::default(),
         /// The entry header formats to write and to read.
         #[internal]
         pub formats: Formats = Formats::default(),

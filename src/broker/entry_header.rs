@@ -309,7 +309,7 @@ mod tests {
     #[test]
     fn a_format_that_is_not_known_is_refused_with_both_numbers() {
         let unknown = split(&Bytes::from(vec![9; 64])).unwrap_err();
-        assert_eq!(unknown, EntryHeaderError::Format { found: 9, known: 6 });
+        assert_eq!(unknown, EntryHeaderError::Format { found: 9, known: 7 });
         let packed = stored_at(FormatLevel::Two, &header(HEADERS[0]), b"client");
         let refused = EntryHeader::split(&packed, FormatLevel::One).unwrap_err();
         assert_eq!(refused.to_string(), "entry header of format 2, this version reads up to 1");

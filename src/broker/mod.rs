@@ -2,6 +2,7 @@
 //! themselves: everything a topic needs is in ledgers and metadata, so any broker can take it over.
 
 mod authorization;
+mod bundle_log;
 mod compaction;
 mod config;
 pub mod cursor;
@@ -10,6 +11,7 @@ mod distribution;
 mod entry_header;
 mod error;
 mod followed_records;
+mod logged_topics;
 pub mod managed_ledger;
 mod messages;
 mod meter;
@@ -21,6 +23,7 @@ mod quota;
 mod rate_limit;
 mod schema;
 mod service;
+mod sleepers;
 mod stats;
 mod subscription;
 mod tenants;
@@ -28,12 +31,14 @@ mod tenants;
 mod tests;
 mod topic;
 mod topic_lists;
+mod topic_page;
 mod topic_registry;
 mod topic_state;
 mod traffic;
 pub mod transaction;
 mod writer_progress;
 
+pub use bundle_log::SharingConfig;
 pub use compaction::{CompactionState, CompactionStats};
 pub use config::{BrokerConfig, OwnershipConfig};
 pub use distribution::ClassCounts;
@@ -56,8 +61,10 @@ pub use schema::{
     CompatibilityStrategy, Schema, SchemaRegistry, SchemaRules, SchemaType, StoredSchema,
 };
 pub use service::Broker;
+pub use sleepers::SleepingTopics;
 pub use stats::{ConsumerStats, Flow, PublisherStats, SubscriptionStats, TopicStats};
 pub use tenants::Tenant;
 pub use topic::{Consumer, Producer, Topic};
 pub use topic_lists::{TopicChange, TopicListNews, TopicListWatch};
+pub use topic_page::{BundleOwners, ListedTopic, TOPIC_PAGE_MAX, TopicPage};
 pub use traffic::TrafficSample;

@@ -1,21 +1,23 @@
 //! The broker's interface for front ends.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use tokio::sync::Semaphore;
 
 use super::config::BrokerConfig;
 use super::error::BrokerError;
-use super::managed_ledger::{self, BrokerContext, TailCache};
+use super::managed_ledger::{self, BrokerContext, Home, TailCache};
 use super::ownership::{BrokerAddresses, BrokerRecord, Bundle, Lookup, Ownership};
 use super::partitions::{PARTITIONS_MAX, Partitions};
 use super::policies::{PolicyLevel, PolicyStore};
 use super::quota::{Creating, Quotas};
 use super::schema::{SchemaRegistry, SchemaRules};
+use super::sleepers::Sleepers;
 use super::tenants::{TenantRecords, tenant_records};
 use super::topic::Topic;
 use super::topic_lists::{TopicListWatch, TopicLists};
+use super::topic_page::BundleOwners;
 use super::topic_registry::TopicRegistry;
 use super::traffic::TrafficSample;
 use super::transaction::{Coordinators, coordinators_topic, is_internal};
@@ -31,7 +33,9 @@ const TOPICS_PREFIX: &str = "/topics/";
 /// A running broker. Cheap to clone.
 #[derive(Clone)]
 pub struct Broker {
-    served: Arc<TopicRegistry>,
+    pub(super) served: Arc<TopicRegistry>,
+    pub(super) sleepers: Arc<Sleepers>,
+    pub(super) bundle_owners: Arc<OnceLock<Arc<dyn BundleOwners>>>,
     pub(super) ownership: Arc<Ownership>,
     pub(super) partitions: Partitions,
     pub(super) coordinators: Arc<Coordinators>,
@@ -74,10 +78,13 @@ impl Broker {
             compaction: Arc::new(Semaphore::new(1)),
             latencies: Arc::clone(&latencies),
             restored: Arc::default(),
+            home: Home::default(),
         };
         let served = TopicRegistry::new(context);
         let topics = Arc::clone(&served);
         Self {
+            sleepers: Sleepers::new(&served),
+            bundle_owners: Arc::default(),
             served,
             coordinators: Arc::default(),
             config: own_config,
@@ -111,6 +118,7 @@ impl Broker {
         self.runtime.tasks.spawn("old transactions", resolving);
         let measuring = self.clone().measure_storage(self.stop.signal());
         self.runtime.tasks.spawn("tenant storage", measuring);
+        runtime.tasks.spawn("sleeping topics", Arc::clone(&self.sleepers).run(self.stop.signal()));
     }
 
     /// Returns the addresses under which this broker is registered. Fails until it is.
@@ -260,14 +268,20 @@ impl Broker {
 
     /// Counts the topics whose names begin with this after the domain, partitions included.
     pub(super) async fn count_topics(&self, beginning: &str) -> Result<u64, BrokerError> {
-        let mut count = 0;
+        let mut keys = BTreeSet::new();
         for domain in Domain::ALL {
             let prefix = format!("{TOPICS_PREFIX}{}://{beginning}", domain.as_str());
             let mut pages = Pages::new(&self.metadata, &prefix);
             while let Some(page) = pages.next().await? {
-                count += page.len() as u64;
+                keys.extend(page.into_iter().map(|(key, _)| key));
             }
         }
+        let mut count = keys.len() as u64;
+        let add = |name, _| {
+            count += u64::from(!keys.contains(&format!("{TOPICS_PREFIX}{name}")));
+            Ok(())
+        };
+        self.each_logged(beginning, add).await?;
         Ok(count)
     }
 
@@ -293,7 +307,7 @@ impl Broker {
 
     async fn exists(&self, name: &TopicName) -> Result<bool, BrokerError> {
         let record = self.metadata.get(&format!("{TOPICS_PREFIX}{name}")).await;
-        Ok(record?.is_some())
+        Ok(record?.is_some() || self.is_logged(name).await?)
     }
 
     /// Returns the number of partitions; 0 for a topic that is not partitioned. With `create`, a
@@ -493,7 +507,9 @@ impl Broker {
                 names.extend(keys.filter_map(|key| TopicName::parse(key).ok()));
             }
         }
+        self.list_logged(namespace, &mut names).await?;
         names.sort();
+        names.dedup();
         Ok(names)
     }
 
@@ -507,7 +523,11 @@ impl Broker {
 
     /// Returns a view of the topics of a namespace that reports every change.
     pub fn watch_topics(&self, namespace: &NamespaceName) -> TopicListWatch {
-        self.topic_lists.watch(namespace)
+        let broker = self.clone();
+        self.topic_lists.watch(namespace, move |namespace| {
+            let broker = broker.clone();
+            Box::pin(async move { broker.topics(&namespace).await })
+        })
     }
 
     /// Counts the topics that cannot store messages at present, for example because disks are full.

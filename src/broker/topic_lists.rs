@@ -1,17 +1,29 @@
 //! The topics of watched namespaces, kept current by one watch of metadata for each namespace,
-//! however many clients ask. The watch ends with its last user.
+//! however many clients ask. The watch ends with its last user. Once a bundle of the namespace has a log,
+//! metadata no longer knows all topics, and they are listed at intervals instead.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
-use crate::domain::{Domain, NamespaceName};
+use futures_util::future::{BoxFuture, join_all};
+
+use super::bundle_log::LOGS_PREFIX;
+use super::error::BrokerError;
+use crate::domain::{Domain, NamespaceName, TopicName};
 use crate::metadata::{Followed, Follower, Metadata, WatchEvent};
-use crate::runtime::{Mutex, Runtime, Shutdown, ShutdownSignal, Watched};
+use crate::runtime::{Mutex, Runtime, Shutdown, Watched};
 
 /// Changes kept for users that are behind; a user further behind gets the whole list.
 const CHANGES_MAX: usize = 10_000;
 /// Prefix of topic records in metadata; the full name follows.
 const TOPICS_PREFIX: &str = "/topics/";
+/// The pause between two lists of a namespace with logs, and what each topic adds to it.
+const LIST_PAUSE: Duration = Duration::from_secs(1);
+const PAUSE_PER_TOPIC: Duration = Duration::from_micros(100);
+
+/// A request for all topics of a namespace.
+type Listing = BoxFuture<'static, Result<Vec<TopicName>, BrokerError>>;
 
 /// A topic's full name, and true if it was created or false if it was deleted.
 pub type TopicChange = (Arc<str>, bool);
@@ -119,47 +131,83 @@ impl TopicLists {
     }
 
     /// Returns a view of a namespace's topics, partitions included.
-    pub(super) fn watch(&self, namespace: &NamespaceName) -> TopicListWatch {
+    pub(super) fn watch(
+        &self,
+        namespace: &NamespaceName,
+        list: impl Fn(NamespaceName) -> Listing + Send + 'static,
+    ) -> TopicListWatch {
         let mut lists = self.lists.lock();
         if let Some(list) = lists.get(namespace).and_then(Weak::upgrade) {
             return TopicListWatch { list, seen: None };
         }
         lists.retain(|_, list| list.strong_count() > 0);
         let (state, stop) = (Arc::new(Watched::default()), Shutdown::new());
-        for domain in Domain::ALL {
-            let following = follow(
-                self.runtime.clone(),
-                Arc::clone(&self.metadata),
-                (domain, format!("{TOPICS_PREFIX}{}://{namespace}/", domain.as_str())),
-                Arc::clone(&state),
-                stop.signal(),
-            );
-            self.runtime.tasks.spawn("topic list", following);
-        }
+        let (runtime, metadata) = (self.runtime.clone(), Arc::clone(&self.metadata));
+        let (name, shared, stopped) = (namespace.clone(), Arc::clone(&state), stop.signal());
+        self.runtime.tasks.spawn("topic list", async move {
+            let following = async {
+                follow(&runtime, &metadata, &name, &shared).await;
+                list_repeatedly(&runtime, &name, list, &shared).await;
+            };
+            tokio::select! {
+                biased;
+                () = stopped.triggered() => {}
+                () = following => {}
+            }
+        });
         let list = Arc::new(TopicList { state, stop });
         lists.insert(namespace.clone(), Arc::downgrade(&list));
         TopicListWatch { list, seen: None }
     }
 }
 
-/// Keeps a list current until the stop.
+/// Keeps a list current until a bundle of the namespace has a log.
 async fn follow(
-    runtime: Runtime,
-    metadata: Metadata,
-    (domain, prefix): (Domain, String),
-    state: Arc<Watched<State>>,
-    stop: ShutdownSignal,
+    runtime: &Runtime,
+    metadata: &Metadata,
+    namespace: &NamespaceName,
+    state: &Watched<State>,
 ) {
-    let mut follower = Follower::new(&runtime.clock, &metadata, &prefix);
-    let following = async {
+    let prefix = format!("{LOGS_PREFIX}{namespace}/");
+    let mut logs = Follower::new(&runtime.clock, metadata, &prefix);
+    if matches!(logs.next().await, Followed::Changes(_)) {
+        return;
+    }
+    let first_log = async { while matches!(logs.next().await, Followed::Present(_)) {} };
+    let following = Domain::ALL.map(|domain| async move {
+        let prefix = format!("{TOPICS_PREFIX}{}://{namespace}/", domain.as_str());
+        let mut follower = Follower::new(&runtime.clock, metadata, &prefix);
         loop {
-            take(domain, follower.next().await, &state);
+            take(domain, follower.next().await, state);
         }
-    };
+    });
     tokio::select! {
         biased;
-        () = stop.triggered() => {}
-        () = following => {}
+        () = first_log => {}
+        _ = join_all(following) => {}
+    }
+}
+
+async fn list_repeatedly(
+    runtime: &Runtime,
+    namespace: &NamespaceName,
+    list: impl Fn(NamespaceName) -> Listing,
+    state: &Watched<State>,
+) {
+    loop {
+        let listing = list(namespace.clone());
+        match listing.await {
+            Ok(names) => {
+                for domain in Domain::ALL {
+                    let names = names.iter().filter(|name| name.domain() == domain);
+                    let found = names.map(|name| name.to_string().into()).collect();
+                    state.update(|state| state.replace(domain, &found));
+                }
+            }
+            Err(error) => tracing::info!(%namespace, %error, "topics not listed; will retry"),
+        }
+        let count = state.read(|state| state.names.len()) as u32;
+        runtime.clock.sleep(LIST_PAUSE + PAUSE_PER_TOPIC * count).await;
     }
 }
 

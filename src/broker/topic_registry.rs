@@ -10,12 +10,13 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::sync::{OnceCell, Semaphore, oneshot};
 
+use super::bundle_log::{BundleLog, Services, Takeover};
 use super::error::BrokerError;
-use super::managed_ledger::{BrokerContext, ManagedLedgerError};
+use super::managed_ledger::{BrokerContext, Home, ManagedLedgerError};
 use super::ownership::{Bundle, is_owned_still};
 use super::topic::{LoadError, ProducerNames, Topic, load};
 use super::traffic::Traffic;
-use crate::domain::TopicName;
+use crate::domain::{Domain, TopicName};
 use crate::reached;
 use crate::runtime::{Mutex, MutexGuard};
 
@@ -31,6 +32,8 @@ const CLOSES_MAX: usize = 32;
 const OUTAGE_REPORTED: Duration = Duration::from_secs(30);
 /// Topics per broker; more get `NotReady`.
 const TOPICS_MAX: usize = 200_000;
+/// Loaded topics from which on none is loaded only for its upkeep.
+const UPKEEP_TOPICS_MAX: usize = TOPICS_MAX / 2;
 /// The counter of broker starts in the cluster.
 const STARTS_KEY: &str = "/broker-start";
 
@@ -49,6 +52,8 @@ struct State {
     slots: BTreeMap<TopicName, (Lease, Slot)>,
     /// Acquired bundles, with their epochs.
     acquired: BTreeMap<Bundle, u64>,
+    /// The last attempt to take over the log of each acquired bundle.
+    logs: BTreeMap<Bundle, Takeover>,
     loading: usize,
     stopping: bool,
 }
@@ -61,6 +66,7 @@ impl State {
 
 pub(super) struct TopicRegistry {
     context: BrokerContext,
+    services: Services,
     state: Mutex<State>,
     loads: Semaphore,
     start: OnceCell<(u64, Arc<ProducerNames>)>,
@@ -69,6 +75,13 @@ pub(super) struct TopicRegistry {
 impl TopicRegistry {
     pub(super) fn new(context: BrokerContext) -> Arc<Self> {
         Arc::new(Self {
+            services: Services {
+                runtime: context.runtime.clone(),
+                metadata: Arc::clone(&context.metadata),
+                ledgers: context.ledgers.clone(),
+                config: Arc::clone(&context.config),
+                awake: Arc::default(),
+            },
             context,
             state: Mutex::default(),
             loads: Semaphore::new(LOADS_MAX as usize),
@@ -80,9 +93,14 @@ impl TopicRegistry {
         self.state.lock()
     }
 
-    /// Returns the topic if it is loaded; fails while it is closing.
+    pub(super) const fn context(&self) -> &BrokerContext {
+        &self.context
+    }
+
+    /// Returns the topic if it is loaded, and keeps it awake; fails while it is closing.
     pub(super) fn get(&self, name: &TopicName) -> Result<Option<Topic>, BrokerError> {
         match self.lock().slots.get(name) {
+            Some((_, Slot::Serving(topic))) if !topic.keep_awake() => Ok(None),
             Some((_, Slot::Serving(topic))) if topic.shared().is_closing() => {
                 Err(BrokerError::NotReady(format!("topic {name} is closing")))
             }
@@ -107,8 +125,57 @@ impl TopicRegistry {
         state.acquired.contains_key(bundle) && !state.stopping
     }
 
-    /// Closes every topic of a released bundle, including those still being loaded.
+    /// Returns the log of an acquired bundle, if it has one; takes it over if necessary.
+    pub(super) async fn log(&self, bundle: &Bundle) -> Result<Option<Arc<BundleLog>>, BrokerError> {
+        let usable = |state: &State| state.logs.get(bundle).filter(|one| !one.is_spent()).cloned();
+        let (epoch, known) = {
+            let state = self.lock();
+            (*state.acquired.get(bundle).ok_or(ManagedLedgerError::Fenced)?, usable(&state))
+        };
+        if let Some(takeover) = known {
+            return Ok(takeover.outcome().await?);
+        }
+        // A takeover would fence an owner that no watch has reported yet.
+        let is_owner = is_owned_still(&self.context.metadata, bundle, epoch).await?;
+        let takeover = {
+            let mut state = self.lock();
+            if !is_owner || state.stopping || state.acquired.get(bundle) != Some(&epoch) {
+                return Err(ManagedLedgerError::Fenced.into());
+            }
+            let takeover =
+                usable(&state).unwrap_or_else(|| Takeover::start(&self.services, bundle));
+            state.logs.insert(bundle.clone(), takeover.clone());
+            takeover
+        };
+        Ok(takeover.outcome().await?)
+    }
+
+    /// Forgets that a bundle had no log: a deposed broker with a higher format level may have created one.
+    pub(super) fn look_for_log_again(&self, bundle: &Bundle) {
+        let mut state = self.lock();
+        if state.logs.get(bundle).is_some_and(Takeover::found_none) {
+            state.logs.remove(bundle);
+        }
+    }
+
+    /// Returns the bundles whose logs this broker has taken over, or has tried to.
+    pub(super) fn logged_bundles(&self) -> Vec<Bundle> {
+        let state = self.lock();
+        let logs = state.logs.iter().filter(|(_, takeover)| !takeover.found_none());
+        logs.map(|(bundle, _)| bundle.clone()).collect()
+    }
+
+    /// Closes the topics and the log of a released bundle.
     pub(super) async fn close(&self, bundle: &Bundle) {
+        self.close_topics(bundle).await;
+        let takeover = self.lock().logs.remove(bundle);
+        if let Some(takeover) = takeover {
+            takeover.close().await;
+        }
+    }
+
+    /// Closes every topic of a released bundle, including those still being loaded.
+    async fn close_topics(&self, bundle: &Bundle) {
         loop {
             let (topics, loads) = {
                 let mut state = self.lock();
@@ -155,13 +222,15 @@ impl TopicRegistry {
         sums
     }
 
-    /// Counts the topics whose entries storage has refused recently.
+    /// Counts the topics whose entries storage has refused recently. A log that cannot be taken over
+    /// counts as one.
     pub(super) fn outages(&self) -> usize {
         let now = self.context.runtime.clock.now();
         let is_recent = |retry_at| now < retry_at + OUTAGE_REPORTED;
         let topics = self.loaded();
         let outage = |topic: &&Topic| topic.log().ok()?.outage_retry_at();
-        topics.iter().filter(|topic| outage(topic).is_some_and(is_recent)).count()
+        let logs = self.lock().logs.values().filter(|log| log.lacks_storage()).count();
+        logs + topics.iter().filter(|topic| outage(topic).is_some_and(is_recent)).count()
     }
 
     /// Returns all loaded topics, in name order.
@@ -193,9 +262,31 @@ impl TopicRegistry {
                 // The load this caller joined was not allowed to create the topic, but this caller
                 // is.
                 Err(BrokerError::TopicNotFound(_)) if create && !started => {}
+                Ok(topic) if !topic.keep_awake() => {
+                    reached!("bundle log: a topic was asked for while it fell asleep");
+                    topic.unload().await;
+                    self.forget(&topic);
+                }
                 result => return result,
             }
         }
+    }
+
+    /// Loads a topic without counting that as a use. Returns false if it is loaded already, or too many
+    /// are.
+    pub(super) async fn load_for_upkeep(
+        self: &Arc<Self>,
+        name: &TopicName,
+        bundle: &Bundle,
+    ) -> bool {
+        if self.lock().slots.len() >= UPKEEP_TOPICS_MAX {
+            return false;
+        }
+        let Ok((answer, true)) = self.join_load(name, bundle, false) else { return false };
+        if let Ok(Err(error)) = answer.await {
+            tracing::debug!(topic = %name, %error, "not loaded for its upkeep; will retry");
+        }
+        true
     }
 
     /// Joins a running load or starts one; returns whether it was started.
@@ -269,13 +360,24 @@ impl TopicRegistry {
         let (_, names) = self.start.get().ok_or_else(|| {
             BrokerError::NotReady("the broker has no start number yet".to_owned())
         })?;
+        let home = match name.domain() {
+            Domain::NonPersistent => Home::Metadata,
+            Domain::Persistent => match self.log(bundle).await? {
+                Some(log) => Home::Log(log),
+                None => Home::WithoutLog(Arc::new(bundle.clone())),
+            },
+        };
+        let context = BrokerContext { home, ..self.context.clone() };
         let owned = Arc::downgrade(self);
-        let loaded = load(&self.context, name, create, Arc::clone(names), move |ended| {
+        let loaded = load(&context, name, create, Arc::clone(names), move |ended| {
             if let Some(owned) = owned.upgrade() {
                 owned.forget(ended);
             }
         })
         .await;
+        if loaded.as_ref().is_err_and(|error| *error != ManagedLedgerError::NotFound) {
+            self.look_for_log_again(bundle);
+        }
         loaded.map_err(|error: LoadError| match error {
             ManagedLedgerError::NotFound => BrokerError::TopicNotFound(name.clone()),
             error => error.into(),
@@ -354,5 +456,7 @@ impl TopicRegistry {
         for group in self.loaded().chunks(CLOSES_MAX) {
             join_all(group.iter().map(Topic::unload)).await;
         }
+        let logs = std::mem::take(&mut self.lock().logs);
+        join_all(logs.into_values().map(Takeover::close)).await;
     }
 }

@@ -9,11 +9,13 @@
 //! | 4 | 4: the same | as level 2 | as level 2 | 4 |
 //! | 5 | 5: the same | as level 2 | as level 2 | 5 |
 //! | 6 | 6: the same | as level 2 | as level 2 | 6 |
+//! | 7 | 7: the same | as level 2 | as level 2 | 7 |
 //!
 //! From level 4 on, brokers store the times of delayed messages, which older versions would take for a
 //! subscription. From level 5 on, bookies keep entries in journal files, which older versions would
 //! reuse. From level 6 on, entries may hold Kafka's record batches, which older versions would deliver
-//! to Pulsar's clients as they are.
+//! to Pulsar's clients as they are. From level 7 on, topics are in the logs of their bundles, where older
+//! versions would not find them.
 //!
 //! Every node reads all levels up to its newest, recognized by the magic numbers in the data, and
 //! writes the configured level. Formats not listed in the table are the same at all levels. A
@@ -36,6 +38,8 @@ pub enum FormatLevel {
     Five,
     /// Kafka's record batches in entries.
     Six,
+    /// Logs of bundles.
+    Seven,
 }
 
 /// The formats written at a level: one row of the table.
@@ -53,10 +57,12 @@ pub struct StoredFormats {
 
 impl FormatLevel {
     /// All levels in ascending order.
-    pub const ALL: [Self; 6] =
-        [Self::One, Self::Two, Self::Three, Self::Four, Self::Five, Self::Six];
-    /// The default level.
-    pub const NEWEST: Self = Self::Six;
+    pub const ALL: [Self; 7] =
+        [Self::One, Self::Two, Self::Three, Self::Four, Self::Five, Self::Six, Self::Seven];
+    /// The highest level that this version reads and writes.
+    pub const NEWEST: Self = Self::Seven;
+    /// The level written unless another one is configured.
+    pub const DEFAULT: Self = Self::Six;
 
     /// Returns the number used in the configuration.
     pub const fn number(self) -> u32 {
@@ -67,6 +73,7 @@ impl FormatLevel {
             Self::Four => 4,
             Self::Five => 5,
             Self::Six => 6,
+            Self::Seven => 7,
         }
     }
 
@@ -93,6 +100,7 @@ impl FormatLevel {
             Self::Four => StoredFormats { entry_header: 4, cookie: 4, ..Self::Two.stored() },
             Self::Five => StoredFormats { entry_header: 5, cookie: 5, ..Self::Two.stored() },
             Self::Six => StoredFormats { entry_header: 6, cookie: 6, ..Self::Two.stored() },
+            Self::Seven => StoredFormats { entry_header: 7, cookie: 7, ..Self::Two.stored() },
         }
     }
 
@@ -140,7 +148,7 @@ impl Formats {
 
 impl Default for Formats {
     fn default() -> Self {
-        Self::writing(FormatLevel::NEWEST)
+        Self::writing(FormatLevel::DEFAULT)
     }
 }
 

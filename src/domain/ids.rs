@@ -22,10 +22,37 @@ impl std::fmt::Display for BookieId {
 #[serde(transparent)]
 pub struct CreatorToken(pub u64);
 
-/// The id of a ledger, from one increasing generator for the whole cluster. Never reused.
+/// The id of a ledger: a number of one counter for the whole cluster, or an id from the block of such a
+/// number. Never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct LedgerId(pub u64);
+
+impl LedgerId {
+    /// The first id of the first block. The counter stays below it.
+    const BLOCKS_FROM: u64 = 1_000_000_000_000;
+    const BLOCK_IDS: u64 = 10_000;
+
+    /// Returns the ids that this number of the counter stands for if it is not used itself. Later numbers
+    /// have higher ones.
+    pub const fn block(self) -> std::ops::Range<u64> {
+        let first = Self::BLOCKS_FROM + self.0 * Self::BLOCK_IDS;
+        first..first + Self::BLOCK_IDS
+    }
+
+    /// Returns the number of the counter from which this id comes.
+    pub const fn counted(self) -> u64 {
+        match self.0.checked_sub(Self::BLOCKS_FROM) {
+            Some(above) => above / Self::BLOCK_IDS,
+            None => self.0,
+        }
+    }
+
+    /// Returns whether the ledger exists only in the log of a bundle: the odd ids of blocks do.
+    pub const fn is_virtual(self) -> bool {
+        self.0 >= Self::BLOCKS_FROM && self.0 % 2 == 1
+    }
+}
 
 impl std::fmt::Display for LedgerId {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

@@ -35,7 +35,7 @@ settings! {
         pub roles: Vec<Role> = Vec::new(),
         /// Level of the storage formats that are written (docs/operating/upgrade.md).
         #[allowed(1..=FormatLevel::NEWEST.number())]
-        pub format_level: u32 = FormatLevel::NEWEST.number(),
+        pub format_level: u32 = FormatLevel::DEFAULT.number(),
         /// Memory for messages and requests that clients have not sent completely. Clients of one
         /// address can use half of it.
         #[allowed(128 << 20..=64 << 30)]
@@ -262,7 +262,7 @@ impl NodeConfig {
     /// Copies settings that concern several components into the configuration of each.
     pub(super) fn distribute(&mut self) {
         self.bookie.resolve_directories(&self.data);
-        let level = FormatLevel::of_number(self.format_level).unwrap_or(FormatLevel::NEWEST);
+        let level = FormatLevel::of_number(self.format_level).unwrap_or(FormatLevel::DEFAULT);
         let formats = self.formats.unwrap_or_else(|| Formats::writing(level));
         (self.bookie.formats, self.broker.formats) = (formats, formats);
         let quorum = self.replication.quorum();

@@ -72,6 +72,9 @@ macro_rules! table {
 table! {
     VERSION_INFO = gauge("pulsar_version_info", "Always 1; the version is a label.");
     TOPICS = gauge("pulsar_topics_count", "Topics loaded on this node, by namespace.");
+    SLEEPING_TOPICS = gauge("seawall_sleeping_topics", "Topics of this node that are unloaded until their next use, by namespace; from format level 7 on.");
+    SLEEPING_BYTES = gauge("seawall_sleeping_topics_bytes", "Bytes that sleeping topics store, counting one copy.");
+    SLEEPING_BACKLOG = gauge("seawall_sleeping_topics_backlog", "Unacknowledged entries of all subscriptions of sleeping topics.");
     TENANT_PRODUCERS = gauge("seawall_tenant_producers", "Producers of a tenant with a quota that are connected to this broker.");
     TENANT_CONSUMERS = gauge("seawall_tenant_consumers", "Consumers of a tenant with a quota that are connected to this broker.");
     TENANT_STORED = gauge("seawall_tenant_stored_bytes", "Bytes that a tenant stores in the cluster, counting one copy; only if its quota limits them.");

@@ -4,10 +4,12 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use futures_util::future::{AbortHandle, Abortable, BoxFuture};
 use tokio::sync::oneshot;
 
+use super::any_ledger::AnyWriter;
 use super::machine::{AppendOutcome, Effect, Machine, NewEntry};
 use super::roll::{self, RollError};
 use super::shared::{LedgerEvent, Shared};
@@ -21,7 +23,7 @@ pub(in crate::broker) enum RollStep {
     /// The end of the current ledger is decided.
     Ended(Result<ClosedLedger, RollError>),
     /// The next ledger is listed in the record.
-    Created(Result<LedgerWriter, RollError>),
+    Created(Result<AnyWriter, RollError>),
 }
 
 /// The result of a turn.
@@ -41,7 +43,11 @@ pub(in crate::broker) struct Turn {
 pub(in crate::broker) struct Appender {
     shared: Arc<Shared>,
     machine: Machine,
-    writer: Option<Arc<LedgerWriter>>,
+    writer: Option<AnyWriter>,
+    /// The time at which the last ledger was opened.
+    opened_at: Instant,
+    /// The last ledger that ended here was written so fast that the next one should be the topic's own.
+    is_busy: bool,
     /// Aborts the running step.
     step: Option<AbortHandle>,
     /// Raised tokens that wait for earlier entries: the sequence number to reach, and the reply.
@@ -50,12 +56,20 @@ pub(in crate::broker) struct Appender {
 
 impl Appender {
     pub(super) const fn new(shared: Arc<Shared>, machine: Machine) -> Self {
-        Self { shared, machine, writer: None, step: None, raising: Vec::new() }
+        Self {
+            shared,
+            machine,
+            writer: None,
+            opened_at: Instant(0),
+            is_busy: false,
+            step: None,
+            raising: Vec::new(),
+        }
     }
 
-    /// Returns the writer of the open ledger, for an ownership check.
+    /// Returns the writer of the open ledger if it is the topic's own, for an ownership check.
     pub(in crate::broker) fn writer(&self) -> Option<Arc<LedgerWriter>> {
-        self.writer.clone()
+        self.writer.as_ref()?.own().cloned()
     }
 
     /// Returns the time of the next turn that is due without an event.
@@ -78,7 +92,7 @@ impl Appender {
         prefetch(&self.shared.pending);
         prefetch(&*self.shared.chain);
         prefetch(&self.shared.record.next_index);
-        self.writer.as_ref().inspect(|writer| writer.prefetch());
+        self.writer.as_ref().and_then(AnyWriter::own).inspect(|writer| writer.prefetch());
     }
 
     /// Frees the memory reserved for later entries, which may never come.
@@ -120,6 +134,9 @@ impl Appender {
         match step {
             RollStep::Ended(Ok(closed)) => {
                 self.writer = None;
+                let (entries, age) = (closed.last_entry.next().0 as u64, now.since(self.opened_at));
+                self.is_busy =
+                    self.shared.context.config.sharing.is_busy(entries, closed.length, age);
                 self.machine.ledger_ended(closed.last_entry, now);
                 let wall = self.shared.context.runtime.clock.wall();
                 let undecided = self.machine.first_undecided();
@@ -138,7 +155,7 @@ impl Appender {
                     "ledger {} is listed from number {listed} and begins with {begins:?}",
                     writer.ledger()
                 );
-                self.writer = Some(Arc::new(writer));
+                (self.writer, self.opened_at) = (Some(writer), now);
             }
             RollStep::Ended(Err(error)) | RollStep::Created(Err(error)) => {
                 self.machine.fence(&error.to_string());
@@ -148,7 +165,7 @@ impl Appender {
 
     /// Sends appended entries to the open ledger and performs the machine's effects.
     pub(in crate::broker) fn turn(&mut self, now: Instant) -> Turn {
-        if let Some(writer) = &self.writer {
+        if let Some(writer) = &mut self.writer {
             let payloads = self.machine.sendable(now);
             let count = payloads.len();
             if count > 0 {
@@ -156,6 +173,9 @@ impl Appender {
                     Ok(first) => self.machine.sent(first, count),
                     // Sent after the next confirmation, or the writer's end is already queued.
                     Err(AppendRefused::WindowFull(_) | AppendRefused::Ended(_)) => {}
+                }
+                if writer.ends_early() {
+                    self.machine.limit_age(Duration::ZERO, 0);
                 }
             }
         }
@@ -211,9 +231,9 @@ impl Appender {
             Effect::RecoverLedger(ledger) => self.end_ledger(ledger, None, turn),
             Effect::Create => {
                 let shared = Arc::clone(&self.shared);
-                let first_index = self.machine.first_pending_index();
+                let (first_index, is_busy) = (self.machine.first_pending_index(), self.is_busy);
                 self.start_step(turn, async move {
-                    RollStep::Created(roll::create_next(&shared, first_index).await)
+                    RollStep::Created(roll::create_next(&shared, first_index, is_busy).await)
                 });
             }
         }
@@ -253,7 +273,7 @@ impl Appender {
         self.shared.end.update(|end| *end = end.and(Some(next_number)));
     }
 
-    fn end_ledger(&mut self, ledger: LedgerId, writer: Option<Arc<LedgerWriter>>, turn: &mut Turn) {
+    fn end_ledger(&mut self, ledger: LedgerId, writer: Option<AnyWriter>, turn: &mut Turn) {
         let shared = Arc::clone(&self.shared);
         self.start_step(turn, async move {
             RollStep::Ended(roll::end_ledger(&shared, ledger, writer).await)
@@ -304,6 +324,9 @@ impl Appender {
                 cursor.close().await;
             }
             shared.state.close().await;
+            if let Some(share) = shared.share() {
+                share.store_note().await;
+            }
         }
     }
 }

@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use super::error::ManagedLedgerError;
+use super::home::RecordStore;
 use super::record::TopicRecord;
-use crate::metadata::Metadata;
-use crate::runtime::Clock;
 
 /// Time limit for reading the owner from metadata.
 const RECORD_LIMIT: Duration = Duration::from_secs(5);
@@ -13,10 +12,7 @@ const RECORD_LIMIT: Duration = Duration::from_secs(5);
 /// One owner's claim to a topic, valid until another owner takes it.
 #[derive(Clone)]
 pub(in crate::broker) struct TopicClaim {
-    pub(super) metadata: Metadata,
-    pub(super) clock: Clock,
-    /// The key of the topic's record.
-    pub(super) key: String,
+    pub(in crate::broker) store: RecordStore,
     /// Higher than the epoch of every earlier owner.
     pub(super) epoch: u64,
     /// A random number drawn by the owner, so that two concurrent claims never write the same
@@ -28,14 +24,15 @@ impl TopicClaim {
     /// Returns whether the record still names this owner, which proves that the topic had not been
     /// taken when this was called.
     pub(in crate::broker) async fn is_recorded(&self) -> Result<bool, ManagedLedgerError> {
+        if let Some(share) = &self.store.share {
+            return share.is_owned().await;
+        }
         let look = async {
-            let found = self.metadata.get(&self.key).await;
-            let found = found.map_err(|error| ManagedLedgerError::Metadata(error.to_string()))?;
-            let Some(found) = found else { return Ok(false) };
+            let Some(found) = self.store.get().await? else { return Ok(false) };
             let record = TopicRecord::decode(&found.value).map_err(ManagedLedgerError::Storage)?;
             Ok((record.epoch, record.owner) == (self.epoch, self.owner))
         };
-        match self.clock.timeout(RECORD_LIMIT, look).await {
+        match self.store.clock.timeout(RECORD_LIMIT, look).await {
             Ok(answer) => answer,
             Err(late) => Err(ManagedLedgerError::Metadata(late.to_string())),
         }

@@ -20,10 +20,11 @@ pub(super) async fn drop_deleted(
     let Some(restored) = restored.map_err(failed)? else { return Ok(()) };
     let mut count = 0;
     for (place, ledger) in ledgers.iter().enumerate() {
-        if ledger.closed && ledger.entries == 0 {
+        // The log of a bundle deletes a virtual ledger in the change that unlists it.
+        if ledger.id.is_virtual() || (ledger.closed && ledger.entries == 0) {
             continue;
         }
-        let is_older = restored.covers(LEDGER_IDS, ledger.id.0);
+        let is_older = restored.covers(LEDGER_IDS, ledger.id.counted());
         if !is_older || !context.ledgers.is_deleted(ledger.id).await.map_err(failed)? {
             break;
         }

@@ -1,5 +1,7 @@
 //! Errors of managed ledgers.
 
+use crate::metadata::MetadataError;
+
 /// The reason a managed ledger could not be opened, read or changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ManagedLedgerError {
@@ -14,6 +16,12 @@ pub enum ManagedLedgerError {
     /// Metadata failed; the change may or may not have been made.
     #[error("metadata: {0}")]
     Metadata(String),
+}
+
+impl From<MetadataError> for ManagedLedgerError {
+    fn from(error: MetadataError) -> Self {
+        Self::Metadata(error.to_string())
+    }
 }
 
 /// The reason a numbered read or change failed.

@@ -18,7 +18,6 @@ use crate::broker::messages::InitialPosition;
 use crate::broker::topic_state::{StateName, TopicState};
 use crate::domain::{EntryAttributes, LedgerId, Position, WallTime};
 use crate::ledger::{FenceCheck, LedgerWriter};
-use crate::metadata::Expect;
 use crate::reached;
 use crate::runtime::MutexGuard;
 
@@ -322,18 +321,12 @@ impl ManagedLedger {
     /// Deletes a closed log: first its record, then its state and ledgers.
     pub async fn delete(&self) -> Result<(), ManagedLedgerError> {
         let shared = self.shared();
+        if shared.share().is_some() {
+            shared.state.delete_from_metadata().await?;
+        }
         {
             let held = shared.record.lock().await;
-            let expect = Expect::Version(held.version);
-            let key = &shared.record.claim.key;
-            let deleted = shared.context.metadata.delete(key, expect).await;
-            if let Err(error) = deleted {
-                // After a lost answer, the absence of the key proves the deletion.
-                match shared.context.metadata.get(key).await {
-                    Ok(None) => {}
-                    _ => return Err(ManagedLedgerError::Metadata(error.to_string())),
-                }
-            }
+            shared.record.claim.store.delete(held.version).await?;
         }
         shared.abandon_cursors();
         shared.state.delete().await;

@@ -1,6 +1,7 @@
 //! A topic's log as a chain of ledgers: append, rollover, takeover by the next owner, reads across
 //! ledgers, the tail cache, and trimming of entries that no cursor needs.
 
+mod any_ledger;
 mod appender;
 mod browse;
 mod chain;
@@ -13,6 +14,8 @@ mod entry_buffer;
 mod error;
 mod handle;
 mod hidden;
+mod home;
+mod import;
 pub mod machine;
 mod numbered;
 mod open;
@@ -42,6 +45,7 @@ pub(in crate::broker) use compaction::CompactedLog;
 pub use error::{ManagedLedgerError, NumberedError};
 pub use handle::{ManagedLedger, ManagedLedgerStats};
 pub use hidden::{Hidden, PositionSet};
+pub(in crate::broker) use home::Home;
 pub use numbered::{NumberedLog, StreamInfo};
 pub(in crate::broker) use open::{create, key, open};
 pub(in crate::broker) use owned_record::OwnedRecord;

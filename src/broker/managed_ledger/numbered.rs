@@ -60,7 +60,13 @@ impl NumberedLog {
         chain.ledgers.iter().filter(|ledger| !ledger.closed).map(|ledger| ledger.bytes).sum()
     }
 
+    /// Counts as a use of the topic. Returns false if it is falling asleep already.
+    pub(in crate::broker) fn keep_awake(&self) -> bool {
+        self.shared.share().is_none_or(|share| share.wakefulness.lock().touch())
+    }
+
     fn check_open(&self) -> Result<(), NumberedError> {
+        self.keep_awake();
         match self.shared.record.closed.load(Ordering::Acquire) {
             true => Err(ManagedLedgerError::Fenced.into()),
             false => Ok(()),
@@ -105,6 +111,7 @@ impl NumberedLog {
             Some(next) => (*next > number).then_some(Ok(())),
             None => Some(Err(ManagedLedgerError::Fenced.into())),
         };
+        let _awake = self.shared.share().map(|share| share.hold_awake());
         self.shared.end.wait_until(outcome).await
     }
 

@@ -5,13 +5,16 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
+use super::any_ledger::AnyReader;
 use super::appender::Appender;
 use super::chain::{Chain, ChainLedger};
 use super::claim::TopicClaim;
-use super::compare_and_set::{CasError, compare_and_set};
+use super::compare_and_set::CasError;
 use super::deleted::drop_deleted;
 use super::error::ManagedLedgerError;
 use super::handle::ManagedLedger;
+use super::home::RecordStore;
+use super::import::record_store;
 use super::machine::{Machine, MachineLimits};
 use super::owned_record::{HeldRecord, OwnedRecord};
 use super::properties::CREATED;
@@ -40,8 +43,24 @@ pub(in crate::broker) async fn open(
     create: bool,
     events: Arc<dyn LedgerEvents>,
 ) -> Result<(ManagedLedger, Appender), ManagedLedgerError> {
+    let store = record_store(&context, name, &events).await?;
+    open_in(context, &store, name, create, events).await
+}
+
+/// Opens a topic whose record is in `store`.
+pub(super) async fn open_in(
+    context: BrokerContext,
+    store: &RecordStore,
+    name: &str,
+    create: bool,
+    events: Arc<dyn LedgerEvents>,
+) -> Result<(ManagedLedger, Appender), ManagedLedgerError> {
     for _ in 0..CLAIMS_MAX {
-        let Some((chain, next_index, claim, held)) = claim(&context, name, create).await? else {
+        let claimed = claim(&context, store, create).await;
+        if matches!(claimed, Ok(Some(_)) | Err(ManagedLedgerError::NotFound)) {
+            store.check_home().await?;
+        }
+        let Some((chain, next_index, claim, held)) = claimed? else {
             reached!("managed ledger: lost a claim");
             continue;
         };
@@ -103,13 +122,11 @@ type Claim = (Chain, u64, TopicClaim, HeldRecord);
 /// Tries to claim the topic once; returns `None` if another owner was faster.
 async fn claim(
     context: &BrokerContext,
-    name: &str,
+    store: &RecordStore,
     create: bool,
 ) -> Result<Option<Claim>, ManagedLedgerError> {
     let metadata_failed = |error: String| ManagedLedgerError::Metadata(error);
-    let key = Shared::key(name);
-    let found =
-        context.metadata.get(&key).await.map_err(|error| metadata_failed(error.to_string()))?;
+    let found = store.get().await?;
     let (mut stream, mut terminated) = (None, false);
     let (ledgers, next_index, epoch, properties, expect) = match found {
         None if !create => return Err(ManagedLedgerError::NotFound),
@@ -126,7 +143,7 @@ async fn claim(
             if let Some(last) = ledgers.last_mut()
                 && !last.closed
             {
-                next_index = find_end(context, last).await?;
+                next_index = find_end(context, store, last).await?;
             }
             // Records of older versions do not name the time. Retention begins now.
             let now = context.runtime.clock.wall();
@@ -141,11 +158,9 @@ async fn claim(
     let epoch = epoch + 1;
     let owner = context.runtime.random.next();
     let record = TopicRecord::new((epoch, owner), &chain, next_index, properties.clone());
-    let clock = &context.runtime.clock;
-    match compare_and_set(&context.metadata, clock, &key, record.encode(), expect).await {
+    match store.set(&record, expect).await {
         Ok(version) => {
-            let (metadata, clock) = (Arc::clone(&context.metadata), clock.clone());
-            let claim = TopicClaim { metadata, clock, key, epoch, owner };
+            let claim = TopicClaim { store: store.clone(), epoch, owner };
             Ok(Some((chain, next_index, claim, HeldRecord { version, properties })))
         }
         Err(CasError::Conflict) => Ok(None),
@@ -156,23 +171,23 @@ async fn claim(
 /// Recovers the last ledger and returns the index after its last message.
 async fn find_end(
     context: &BrokerContext,
+    store: &RecordStore,
     last: &mut ChainLedger,
 ) -> Result<u64, ManagedLedgerError> {
     let storage = |error: String| ManagedLedgerError::Storage(error);
     // A listed ledger that is missing is an error; it is never silently dropped.
-    let closed =
-        context.ledgers.recover(last.id).await.map_err(|error| storage(error.to_string()))?;
+    let closed = match &store.share {
+        Some(share) if last.id.is_virtual() => share.end_of(last.id).await?,
+        _ => context.ledgers.recover(last.id).await.map_err(|error| storage(error.to_string()))?,
+    };
     roll::mark_closed(last, &closed, context.runtime.clock.wall());
     if closed.last_entry == EntryId::NONE {
         return Ok(last.first_index);
     }
-    let reader = context.ledgers.open(last.id).await.map_err(|error| storage(error.to_string()))?;
-    let run = reader
-        .read(closed.last_entry, 1, u32::MAX, closed.last_entry)
-        .await
-        .map_err(|error| storage(error.to_string()))?;
+    let reader = AnyReader::open(&context.ledgers, store.share.as_ref(), last.id).await?;
+    let run = reader.read(closed.last_entry, 1, u32::MAX, closed.last_entry).await?;
     let entry = run.first().ok_or_else(|| storage("the last entry is missing".to_owned()))?;
-    let (header, _) = EntryHeader::split(&entry.payload, context.config.formats.reads_up_to)
+    let (header, _) = EntryHeader::split(entry, context.config.formats.reads_up_to)
         .map_err(|error| storage(error.to_string()))?;
     Ok(header.first_index + u64::from(header.message_count))
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use super::chain::Chain;
 use super::claim::TopicClaim;
-use super::compare_and_set::{CasError, compare_and_set};
+use super::compare_and_set::CasError;
 use super::error::ManagedLedgerError;
 use super::record::TopicRecord;
 use crate::metadata::{Expect, Revision};
@@ -67,11 +67,11 @@ impl OwnedRecord {
     /// Writes `chain` to the record.
     pub(super) async fn write(&self, held: &mut HeldRecord, chain: &Chain) -> Result<(), CasError> {
         let next_index = self.next_index.load(Ordering::Relaxed);
-        let TopicClaim { metadata, clock, key, epoch, owner } = &self.claim;
+        let TopicClaim { store, epoch, owner } = &self.claim;
         let by = (*epoch, *owner);
-        let record = TopicRecord::new(by, chain, next_index, held.properties.clone()).encode();
+        let record = TopicRecord::new(by, chain, next_index, held.properties.clone());
         let expect = Expect::Version(held.version);
-        held.version = compare_and_set(metadata, clock, key, record, expect).await?;
+        held.version = store.set(&record, expect).await?;
         Ok(())
     }
 

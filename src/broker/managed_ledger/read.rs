@@ -6,12 +6,12 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
+use super::any_ledger::AnyReader;
 use super::error::ManagedLedgerError;
 use super::read_ahead::Following;
 use super::shared::Shared;
 use crate::broker::entry_header::EntryHeader;
 use crate::domain::{EntryAttributes, EntryId, FormatLevel, LedgerId, Position, WallTime};
-use crate::ledger::LedgerReader;
 use crate::reached;
 
 /// Open ledger readers kept per topic.
@@ -132,12 +132,7 @@ async fn payloads(
 }
 
 /// Starts a task that reads the run at `first`.
-fn request(
-    shared: &Shared,
-    reader: Arc<LedgerReader>,
-    first: Position,
-    last: EntryId,
-) -> Following {
+fn request(shared: &Shared, reader: Arc<AnyReader>, first: Position, last: EntryId) -> Following {
     let (done, run) = oneshot::channel();
     shared.context.runtime.tasks.spawn("topic-read-ahead", async move {
         // After a failure the consumer's own read tries again and reports it.
@@ -150,29 +145,24 @@ fn request(
 
 /// Reads at least one stored payload from bookies, starting at `first`, not past `last`.
 async fn read_run(
-    reader: &LedgerReader,
+    reader: &AnyReader,
     first: Position,
     entries_max: u32,
     last: EntryId,
 ) -> Result<Vec<Bytes>, ManagedLedgerError> {
     let entries = u32::try_from(last.0 - first.entry.0 + 1).unwrap_or(u32::MAX).min(entries_max);
-    let run = reader.read(first.entry, entries, RUN_BYTES, last).await;
-    let run = run.map_err(|error| ManagedLedgerError::Storage(error.to_string()))?;
+    let run = reader.read(first.entry, entries, RUN_BYTES, last).await?;
     if run.is_empty() {
         return Err(ManagedLedgerError::Storage(format!("no entry at {first}")));
     }
-    Ok(run.into_iter().map(|entry| entry.payload).collect())
+    Ok(run)
 }
 
-async fn reader(
-    shared: &Shared,
-    ledger: LedgerId,
-) -> Result<Arc<LedgerReader>, ManagedLedgerError> {
+async fn reader(shared: &Shared, ledger: LedgerId) -> Result<Arc<AnyReader>, ManagedLedgerError> {
     if let Some((_, reader)) = shared.readers.lock().iter().find(|(id, _)| *id == ledger) {
         return Ok(Arc::clone(reader));
     }
-    let opened = shared.context.ledgers.open(ledger).await;
-    let reader = Arc::new(opened.map_err(|error| ManagedLedgerError::Storage(error.to_string()))?);
+    let reader = Arc::new(shared.open_reader(ledger).await?);
     if !shared.record.closed.load(Ordering::Relaxed) {
         let mut readers = shared.readers.lock();
         readers.push_back((ledger, Arc::clone(&reader)));

@@ -7,6 +7,7 @@ use super::compaction::{Compacted, CompactedLog, Compaction, CompactionRecord};
 use super::error::ManagedLedgerError;
 use super::handle::ManagedLedger;
 use super::shared::BrokerContext;
+use crate::broker::bundle_log::Share;
 use crate::broker::topic_state::{Change, StateName};
 use crate::domain::LedgerId;
 use crate::ledger::Quorum;
@@ -15,6 +16,11 @@ impl ManagedLedger {
     /// Returns the services that the log uses.
     pub(in crate::broker) fn context(&self) -> &BrokerContext {
         &self.shared().context
+    }
+
+    /// Returns the topic's part of the log of its bundle, if the bundle has one.
+    pub(in crate::broker) fn share(&self) -> Option<&Arc<Share>> {
+        self.shared().share()
     }
 
     /// Returns the full name of the topic.

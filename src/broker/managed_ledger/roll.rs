@@ -3,11 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::any_ledger::AnyWriter;
 use super::chain::ChainLedger;
 use super::compare_and_set::CasError;
 use super::shared::Shared;
+use crate::broker::bundle_log::VirtualWriter;
 use crate::domain::{LedgerId, WallTime};
-use crate::ledger::{CloseError, ClosedLedger, LedgerWriter};
+use crate::ledger::{CloseError, ClosedLedger};
 use crate::{in_state, reached};
 
 /// Attempts of one step before the log is given up, and the longest pause between them. Together
@@ -33,7 +35,7 @@ fn pause(attempt: u32) -> Duration {
 pub(super) async fn end_ledger(
     shared: &Shared,
     ledger: LedgerId,
-    writer: Option<Arc<LedgerWriter>>,
+    writer: Option<AnyWriter>,
 ) -> Result<ClosedLedger, RollError> {
     if let Some(writer) = writer {
         match writer.close().await {
@@ -65,9 +67,10 @@ async fn recover(shared: &Shared, ledger: LedgerId) -> Result<ClosedLedger, Roll
 pub(super) async fn create_next(
     shared: &Shared,
     first_index: u64,
-) -> Result<LedgerWriter, RollError> {
+    is_busy: bool,
+) -> Result<AnyWriter, RollError> {
     let _state = in_state!("managed ledger: the next ledger");
-    let writer = create(shared).await?;
+    let writer = create(shared, is_busy).await?;
     let ledger = writer.ledger();
     let mut held = shared.record.lock().await;
     let mut next = shared.chain.lock().clone();
@@ -100,24 +103,41 @@ pub(super) async fn create_next(
     Ok(writer)
 }
 
-async fn create(shared: &Shared) -> Result<LedgerWriter, RollError> {
+async fn create(shared: &Shared, is_busy: bool) -> Result<AnyWriter, RollError> {
     let context = &shared.context;
-    let purpose = format!("topic {}", shared.name);
     let mut last = String::new();
     for attempt in 0..TRIES {
-        let events = Arc::clone(&shared.events);
-        match context.ledgers.create(shared.quorum(), &purpose, events).await {
+        match create_once(shared, is_busy).await {
             Ok(writer) => return Ok(writer),
-            Err(error) => last = error.to_string(),
+            Err(error) => last = error,
         }
         context.runtime.clock.sleep(pause(attempt)).await;
     }
     Err(RollError::Storage(last))
 }
 
+/// Creates a virtual ledger for a quiet topic in the log of a bundle, and else a ledger of its own.
+async fn create_once(shared: &Shared, is_busy: bool) -> Result<AnyWriter, String> {
+    let (context, quorum) = (&shared.context, shared.quorum());
+    let (purpose, events) = (format!("topic {}", shared.name), Arc::clone(&shared.events));
+    let created = match shared.share() {
+        None => context.ledgers.create(quorum, &purpose, events).await,
+        Some(share) if !is_busy && quorum == context.config.quorum && share.has_room() => {
+            let created = VirtualWriter::create(share).await;
+            return created.map(AnyWriter::Virtual).map_err(|error| error.to_string());
+        }
+        Some(share) => {
+            reached!("bundle log: a topic got a ledger of its own");
+            let id = share.own_id().await.map_err(|error| error.to_string())?;
+            context.ledgers.create_reserved(id, quorum, &purpose, events).await
+        }
+    };
+    created.map(|writer| AnyWriter::Own(Arc::new(writer))).map_err(|error| error.to_string())
+}
+
 /// Closes the current ledger of a topic that ends here. Lists it as closed if `is_known`: every
 /// entry has its outcome.
-pub(super) async fn close_last(shared: &Shared, writer: &LedgerWriter, is_known: bool) {
+pub(super) async fn close_last(shared: &Shared, writer: &AnyWriter, is_known: bool) {
     let Ok(closed) = writer.close().await else { return };
     if !is_known {
         return;

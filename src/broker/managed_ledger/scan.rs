@@ -4,13 +4,13 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use super::any_ledger::AnyReader;
 use super::compacted::{KeptEntry, run};
 use super::compaction::CompactedLog;
 use super::error::ManagedLedgerError;
 use super::handle::ManagedLedger;
 use super::shared::Shared;
-use crate::domain::{Entry, EntryId, LedgerId, Position};
-use crate::ledger::LedgerReader;
+use crate::domain::{EntryId, LedgerId, Position};
 
 /// Entries and bytes of one read. Compaction handles them without a pause.
 const ENTRIES_MAX: u32 = 1024;
@@ -24,7 +24,7 @@ pub(in crate::broker) struct Scan {
     next: Position,
     /// The last position of the log to read.
     end: Position,
-    reader: Option<LedgerReader>,
+    reader: Option<AnyReader>,
 }
 
 impl Scan {
@@ -53,26 +53,21 @@ impl Scan {
                 if first.ledger == self.end.ledger { last.min(self.end.entry) } else { last };
             (first, last, ledger.first_number)
         };
-        let failed = |error: String| ManagedLedgerError::Storage(error);
         let reader = match self.reader.take().filter(|reader| reader.ledger() == first.ledger) {
             Some(reader) => reader,
-            None => {
-                let opened = self.shared.context.ledgers.open(first.ledger).await;
-                opened.map_err(|error| failed(error.to_string()))?
-            }
+            None => self.shared.open_reader(first.ledger).await?,
         };
         let count = u32::try_from(last.0 - first.entry.0 + 1).unwrap_or(u32::MAX);
-        let found = reader.read(first.entry, count.min(ENTRIES_MAX), BYTES_MAX, last).await;
-        let found = found.map_err(|error| failed(error.to_string()))?;
+        let found = reader.read(first.entry, count.min(ENTRIES_MAX), BYTES_MAX, last).await?;
         self.reader = Some(reader);
         self.next = Position::new(first.ledger, EntryId(first.entry.0 + found.len() as i64));
-        let kept = |entry: Entry| KeptEntry {
-            position: Position::new(first.ledger, entry.entry),
-            number: number + entry.entry.0 as u64,
+        let kept = |(entry, stored)| KeptEntry {
+            position: Position::new(first.ledger, EntryId(entry)),
+            number: number + entry as u64,
             kept: Vec::new(),
-            stored: entry.payload,
+            stored,
         };
-        Ok(found.into_iter().map(kept).collect())
+        Ok((first.entry.0..).zip(found).map(kept).collect())
     }
 }
 

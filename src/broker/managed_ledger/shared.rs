@@ -6,18 +6,22 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use tokio::sync::{OnceCell, Semaphore, oneshot};
 
+use super::any_ledger::AnyReader;
 use super::chain::Chain;
 use super::compaction::Compaction;
+use super::error::ManagedLedgerError;
+use super::home::Home;
 use super::owned_record::{OwnedRecord, RECORD_CHANGED};
 use super::read_ahead::ReadAhead;
 use super::tail_cache::TailCache;
+use crate::broker::bundle_log::Share;
 use crate::broker::config::BrokerConfig;
 use crate::broker::cursor::{Cursor, CursorContext};
 use crate::broker::policies::PolicyStore;
 use crate::broker::quota::Quotas;
 use crate::broker::topic_state::TopicState;
 use crate::domain::{EntryId, LedgerId, TopicName};
-use crate::ledger::{LedgerClient, LedgerReader, Quorum, WriterEnd, WriterEvents};
+use crate::ledger::{LedgerClient, Quorum, WriterEnd, WriterEvents};
 use crate::metadata::{Metadata, RestoreRecord};
 use crate::runtime::{Mutex, Runtime, Watched};
 use crate::telemetry::LatencyRecord;
@@ -42,6 +46,8 @@ pub struct BrokerContext {
     pub(in crate::broker) latencies: Arc<LatencyRecord>,
     /// The trace of a restore of metadata, read once: brokers do not outlive a restore.
     pub(in crate::broker) restored: Arc<OnceCell<Option<RestoreRecord>>>,
+    /// Set for each topic that is loaded.
+    pub(in crate::broker) home: Home,
 }
 
 /// Events for the write side of a managed ledger.
@@ -88,7 +94,7 @@ pub(super) struct Shared {
     /// The log has had a cursor or a read since it was opened. Until then its entries stay out of the
     /// tail cache, where they would evict those of topics with consumers.
     pub(super) has_readers: AtomicBool,
-    pub(super) readers: Mutex<VecDeque<(LedgerId, Arc<LedgerReader>)>>,
+    pub(super) readers: Mutex<VecDeque<(LedgerId, Arc<AnyReader>)>>,
     pub(super) read_ahead: Mutex<ReadAhead>,
     pub(super) compaction: Mutex<Compaction>,
     pub(super) events: Arc<dyn LedgerEvents>,
@@ -100,6 +106,18 @@ impl Shared {
         let policies = TopicName::parse(&self.name).map(|name| self.context.policies.of(&name));
         let chosen = policies.ok().and_then(|policies| policies.quorum());
         chosen.unwrap_or(self.context.config.quorum)
+    }
+
+    /// Returns the topic's part of the log of its bundle, if the bundle has one.
+    pub(super) fn share(&self) -> Option<&Arc<Share>> {
+        self.record.claim.store.share.as_ref()
+    }
+
+    pub(super) async fn open_reader(
+        &self,
+        ledger: LedgerId,
+    ) -> Result<AnyReader, ManagedLedgerError> {
+        AnyReader::open(&self.context.ledgers, self.share(), ledger).await
     }
 
     pub(super) fn expect_readers(&self) {
@@ -131,6 +149,10 @@ impl Shared {
     /// Deletes ledgers that no record lists. A failure leaves an orphan; no data is lost.
     pub(super) async fn delete_ledgers(&self, ledgers: &[LedgerId]) {
         for ledger in ledgers {
+            // It was deleted when it was unlisted.
+            if ledger.is_virtual() {
+                continue;
+            }
             if let Err(error) = self.context.ledgers.delete(*ledger).await {
                 tracing::warn!(%ledger, %error, topic = self.name, "ledger not deleted");
             }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::Semaphore;
 
-use super::{BrokerContext, TailCache};
+use super::{BrokerContext, Home, TailCache};
 use super::{LedgerEvent, LedgerEvents};
 use crate::broker::quota::Quotas;
 use crate::broker::{BrokerConfig, PolicyStore};
@@ -51,6 +51,7 @@ fn world_on(runtime: Runtime) -> World {
         compaction: Arc::new(Semaphore::new(1)),
         latencies: Arc::default(),
         restored: Arc::default(),
+        home: Home::default(),
     };
     World { context, metadata, bookies }
 }

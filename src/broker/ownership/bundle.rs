@@ -58,7 +58,7 @@ impl Bundle {
     }
 
     /// Parses a name written by [`Bundle`]'s `Display`.
-    pub(super) fn parse(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         let (namespace, range) = text.rsplit_once('/')?;
         let (lower, upper) = range.split_once('_')?;
         let bound = |text: &str| {

@@ -193,7 +193,15 @@ impl Ownership {
         name: &TopicName,
         authoritative: bool,
     ) -> Result<Lookup, BrokerError> {
-        let bundle = self.bundle_of(name).await?;
+        self.locate_bundle(self.bundle_of(name).await?, authoritative).await
+    }
+
+    /// Finds the broker that serves a bundle, as [`Self::locate`] does.
+    pub(in crate::broker) async fn locate_bundle(
+        &self,
+        bundle: Bundle,
+        authoritative: bool,
+    ) -> Result<Lookup, BrokerError> {
         if self.topics.is_served(&bundle) {
             return Ok(Lookup::Local);
         }

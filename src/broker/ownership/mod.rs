@@ -22,5 +22,5 @@ pub use handle::Lookup;
 pub(super) use handle::Ownership;
 pub use listeners::{ListenerUrls, parse_listeners};
 pub use load::LoadFigures;
-pub(super) use record::is_owned_still;
 pub use record::{BrokerAddresses, BrokerInstance, BrokerRecord};
+pub(super) use record::{is_owned_still, keep_older_versions_out};

@@ -14,7 +14,7 @@ use super::listeners::Listeners;
 use super::load::LoadFigures;
 use crate::broker::error::BrokerError;
 use crate::domain::NamespaceName;
-use crate::metadata::Metadata;
+use crate::metadata::{Expect, Metadata, MetadataError};
 
 /// Key prefix of broker registrations.
 pub(in crate::broker) const BROKERS_PREFIX: &str = "/brokers/";
@@ -24,6 +24,8 @@ pub(super) const OWNERSHIP_PREFIX: &str = "/ownership/";
 pub(in crate::broker) const BUNDLES_PREFIX: &str = "/bundles/";
 
 const FORMAT: u32 = 1;
+/// The format of the record of a namespace whose bundles may have logs.
+const FORMAT_WITH_LOGS: u32 = 2;
 /// Ownership records read together.
 const PAGE: usize = 200;
 
@@ -187,6 +189,26 @@ pub(in crate::broker) async fn is_owned_still(
     Ok(record.owner.is_some() && record.epoch == epoch)
 }
 
+/// Makes versions that know no logs of bundles refuse a namespace. They would take its topics for missing,
+/// and create them again.
+pub(in crate::broker) async fn keep_older_versions_out(
+    metadata: &Metadata,
+    namespace: &NamespaceName,
+) -> Result<(), MetadataError> {
+    let key = BundlesRecord::key(namespace);
+    let Some(found) = metadata.get(&key).await? else { return Ok(()) };
+    let record = BundlesRecord::decode(&found.value).map_err(MetadataError::Refused)?;
+    if record.format == FORMAT_WITH_LOGS {
+        return Ok(());
+    }
+    let value = BundlesRecord { format: FORMAT_WITH_LOGS, ..record }.encode();
+    match metadata.put(&key, value, Expect::Version(found.version), None).await {
+        // The owner of another bundle was faster, or the namespace was deleted.
+        Ok(_) | Err(MetadataError::VersionMismatch { .. }) => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
 /// The number of bundles in a namespace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct BundlesRecord {
@@ -209,7 +231,7 @@ impl BundlesRecord {
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, String> {
         let record: Self = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
-        if record.format != FORMAT || record.bundles == 0 {
+        if ![FORMAT, FORMAT_WITH_LOGS].contains(&record.format) || record.bundles == 0 {
             return Err("not a record of a namespace's bundles".to_owned());
         }
         Ok(record)

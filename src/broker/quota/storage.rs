@@ -74,6 +74,11 @@ impl Broker {
                 page.iter().map(|(_, record)| managed_ledger::recorded_bytes(&record.value));
             bytes += sizes.sum::<u64>();
         }
+        let add = |_, logged| {
+            bytes += logged;
+            Ok(())
+        };
+        self.each_logged(&format!("{tenant}/"), add).await?;
         Ok(bytes)
     }
 

@@ -85,6 +85,7 @@ pub(in crate::broker) async fn load(
     task.transactions.state =
         transactions.map_or(State::Unused, |own| State::Tracked(Box::new(own)));
     task.delays = delays;
+    task.hurry_if_crowded();
     context.runtime.tasks.spawn("topic", inbox.serve(task, receiver));
     Ok(topic)
 }

@@ -102,7 +102,7 @@ impl TopicTask {
     ) {
         self.keeping = false;
         let topic = &self.shared.name;
-        if let Err(error) = trimmed {
+        if let Err(error) = &trimmed {
             tracing::warn!(%topic, %error, "trimming failed; will retry");
         }
         let Upkeep { deeds, overdue } = match upkeep {
@@ -115,6 +115,7 @@ impl TopicTask {
         if self.closing.is_some() {
             return;
         }
+        let is_settled = trimmed.is_ok() && deeds.is_empty();
         for deed in deeds {
             // A failure is repeated by the next upkeep.
             let (reply, _) = oneshot::channel();
@@ -136,6 +137,7 @@ impl TopicTask {
         if self.check_backlog_quota().is_err() || self.shared.tenant.is_full() {
             self.disconnect_producers();
         }
+        self.sleep_if_idle(is_settled);
     }
 
     /// Deletes the topic unless a client has come since its upkeep began.

@@ -26,3 +26,12 @@ impl From<StateError> for ManagedLedgerError {
         }
     }
 }
+
+impl From<ManagedLedgerError> for StateError {
+    fn from(error: ManagedLedgerError) -> Self {
+        match error {
+            ManagedLedgerError::Fenced => Self::Ended,
+            other => Self::Failed(other.to_string()),
+        }
+    }
+}

@@ -3,8 +3,10 @@
 //! Cursors, the numbers of producers, transactions and compaction are stored through this interface,
 //! and know nothing of what is behind it.
 
+mod backing;
 mod error;
 mod format;
+mod import;
 mod name;
 mod recovery;
 mod storage;
@@ -19,6 +21,7 @@ use std::sync::Arc;
 use crate::broker::managed_ledger::BEFORE_ALL;
 use crate::domain::Position;
 use crate::runtime::Mutex;
+use backing::Backing;
 use value::Slot;
 
 pub(in crate::broker) use error::StateError;
@@ -71,7 +74,7 @@ impl TopicState {
     /// Stores the values where the next owner finds them at once.
     pub(in crate::broker) async fn close(&self) {
         for (name, slot) in self.slots() {
-            if let Some(store) = &mut *slot.store.lock().await {
+            if let Some(Backing::Own(store)) = &mut *slot.store.lock().await {
                 store.close(&self.storage, &name).await;
             }
         }
@@ -79,6 +82,10 @@ impl TopicState {
 
     /// Deletes all values of a deleted topic.
     pub(in crate::broker) async fn delete(&self) {
+        // In a log they are deleted with the record.
+        if self.storage.share().is_some() {
+            return;
+        }
         for (name, slot) in self.slots() {
             let value = StateValue { state: self.clone(), name, slot };
             if let Err(error) = value.write(Change::Remove, None).await {

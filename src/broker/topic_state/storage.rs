@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::error::StateError;
 use super::name::StateName;
+use crate::broker::bundle_log::Share;
 use crate::broker::managed_ledger::OwnedRecord;
 use crate::ledger::{LedgerClient, Quorum};
 use crate::metadata::Metadata;
@@ -29,9 +30,14 @@ fn escape(name: &str) -> String {
 }
 
 impl Storage {
+    /// Returns the topic's part of the log of its bundle, if its values are there.
+    pub(super) fn share(&self) -> Option<&Arc<Share>> {
+        self.record.claim.store.share.as_ref()
+    }
+
     /// Returns the key prefix of the topic's values. Names are escaped so that none is a prefix of
     /// another.
-    fn prefix(&self) -> String {
+    pub(super) fn prefix(&self) -> String {
         format!("/cursors/{}/", escape(&self.topic))
     }
 
@@ -40,8 +46,11 @@ impl Storage {
         format!("{}{}", self.prefix(), escape(name.stored()))
     }
 
-    /// Returns the names of the values in metadata.
+    /// Returns the names of the stored values.
     pub(super) async fn names(&self) -> Result<Vec<StateName>, StateError> {
+        if let Some(share) = self.share() {
+            return Ok(share.value_names().into_iter().map(StateName::of_stored).collect());
+        }
         let prefix = self.prefix();
         let mut names = Vec::new();
         let mut after: Option<String> = None;

@@ -5,10 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::TopicState;
+use super::backing::Backing;
 use super::error::StateError;
 use super::name::StateName;
-use super::recovery::recover;
-use super::store::Store;
 use crate::broker::managed_ledger::ManagedLedgerError;
 use crate::domain::Position;
 use crate::metadata::{Expect, MetadataError};
@@ -33,7 +32,7 @@ pub(in crate::broker) enum Change {
 pub(super) struct Slot {
     needs_after: Mutex<Option<Position>>,
     /// `None` if the value does not exist or was not read yet.
-    pub(super) store: tokio::sync::Mutex<Option<Store>>,
+    pub(super) store: tokio::sync::Mutex<Option<Backing>>,
 }
 
 impl Slot {
@@ -66,13 +65,14 @@ impl StateValue {
             return Ok(found.map(|text| vec![Bytes::from(text)]));
         }
         let mut store = self.slot.store.lock().await;
-        let Some(recovered) = recover(storage, &self.name).await? else {
+        let Some((backing, parts, needs_after)) = Backing::recover(storage, &self.name).await?
+        else {
             self.forget();
             return Ok(None);
         };
-        *self.slot.needs_after.lock() = Some(recovered.needs_after);
-        *store = Some(recovered.store);
-        Ok(Some(recovered.parts))
+        *self.slot.needs_after.lock() = Some(needs_after);
+        *store = Some(backing);
+        Ok(Some(parts))
     }
 
     /// Stores a new value. If there is one already, returns it instead, as [`Self::read`] does.
@@ -94,7 +94,7 @@ impl StateValue {
             self.forget();
             return Err(StateError::Ended);
         }
-        match Store::create(storage, &self.name, value).await {
+        match Backing::create(storage, &self.name, value, needs_after).await {
             Ok(created) => {
                 *self.slot.needs_after.lock() = Some(needs_after);
                 *store = Some(created);
@@ -133,8 +133,8 @@ impl StateValue {
             Change::Put(value) | Change::Add(value) if value.len() > BYTES_MAX => {
                 Err(StateError::Refused("it is too large"))
             }
-            Change::Put(value) => store.put(storage, &self.name, value).await,
-            Change::Add(addition) => store.add(storage, addition).await,
+            Change::Put(value) => store.put(storage, &self.name, value, needs_after).await,
+            Change::Add(addition) => store.add(storage, &self.name, addition, needs_after).await,
             Change::Remove => store.remove(storage, &self.name).await.map(|()| {
                 *held = None;
                 self.forget();
@@ -155,7 +155,9 @@ impl StateValue {
     pub(in crate::broker) async fn discard(&self) -> Result<(), StateError> {
         let (storage, key) = (&self.state.storage, self.state.storage.key(&self.name));
         let failed = |error: MetadataError| StateError::Failed(error.to_string());
-        if let Some(found) = storage.metadata.get(&key).await.map_err(failed)? {
+        if let Some(share) = storage.share() {
+            share.remove(self.name.stored()).await?;
+        } else if let Some(found) = storage.metadata.get(&key).await.map_err(failed)? {
             let deleted = storage.metadata.delete(&key, Expect::Version(found.version)).await;
             deleted.map_err(failed)?;
         }

@@ -137,7 +137,7 @@ fn every_invalid_value_is_refused() {
     assert!(refusal("data = \"\"").contains("data"));
     assert!(refusal("listen = \" \"").contains("listen"));
     assert!(refusal("format_level = 0").contains("format_level = 0: too small"));
-    assert!(refusal("format_level = 7").contains("allowed: 1 to 6"));
+    assert!(refusal("format_level = 8").contains("allowed: 1 to 7"));
     assert_eq!(from_text("format_level = 1").unwrap().config.format_level, 1);
     assert!(refusal("[broker]\nledger_entries_max = 0").contains("broker.ledger_entries_max"));
     assert!(refusal("[http]\nport = 6650").contains("http.port = 6650: pulsar.port is the same"));

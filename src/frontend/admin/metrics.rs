@@ -106,6 +106,14 @@ async fn add_topics(state: &AdminState, broker: &Broker, samples: &mut Vec<Sampl
         let labels = vec![("namespace", namespace)];
         samples.push(Sample { metric: &metrics::TOPICS, labels, value: count as f64 });
     }
+    for (namespace, sleeping) in broker.sleeping_topics() {
+        let values = [
+            (&metrics::SLEEPING_TOPICS, sleeping.topics as f64),
+            (&metrics::SLEEPING_BYTES, sleeping.bytes as f64),
+            (&metrics::SLEEPING_BACKLOG, sleeping.backlog as f64),
+        ];
+        add_all(&values, &vec![("namespace", namespace.to_string())], samples);
+    }
     samples.push(Sample::plain(&metrics::TOPIC_SERIES_LEFT_OUT, left_out as f64));
     samples.push(Sample::plain(&metrics::CONSUMER_SERIES_LEFT_OUT, consumers.left_out as f64));
 }

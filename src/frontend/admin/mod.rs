@@ -9,6 +9,7 @@ mod cluster;
 mod connection;
 mod console;
 mod health;
+mod logged_topics;
 mod lookup;
 mod message_list;
 mod messages;
@@ -193,6 +194,7 @@ impl AdminFrontend {
 
     /// Enables the endpoints that need the broker, which other nodes reach at `addresses`.
     pub fn set_broker(&self, broker: Broker, addresses: AdvertisedAddresses) {
+        broker.set_bundle_owners(Arc::new(logged_topics::OverHttp(Arc::downgrade(&self.state))));
         self.state.set_broker(broker, addresses);
     }
 

@@ -24,6 +24,10 @@ struct Body {
 }
 
 impl Refusal {
+    pub(super) fn reason(&self) -> &str {
+        &self.reason
+    }
+
     pub(crate) fn new(status: StatusCode, reason: impl Into<String>) -> Self {
         Self { status, reason: reason.into(), location: None }
     }

@@ -13,10 +13,10 @@ use super::paths::Query;
 use super::refusal::Refusal;
 use super::table::Table;
 use super::{
-    AdminState, backlog_quota, bookies, cluster, console, health, lookup, message_list, messages,
-    metadata, metrics, namespaces, node, openapi, partitions, pass_on, permissions, policies,
-    policy_sources, schemas, statistics, subscriptions, tenants, topic_figures, topics,
-    transactions, websocket,
+    AdminState, backlog_quota, bookies, cluster, console, health, logged_topics, lookup,
+    message_list, messages, metadata, metrics, namespaces, node, openapi, partitions, pass_on,
+    permissions, policies, policy_sources, schemas, statistics, subscriptions, tenants,
+    topic_figures, topics, transactions, websocket,
 };
 
 /// Returns the router of all endpoints.
@@ -49,6 +49,7 @@ pub(super) fn table() -> Table {
         .merge(cluster::routes())
         .merge(tenants::routes())
         .merge(namespaces::routes())
+        .merge(logged_topics::routes())
         .merge(bookies::routes())
         .merge(metadata::routes())
         .merge(transactions::routes())

@@ -104,7 +104,7 @@ impl Recoverer {
         let LedgerRecord { purpose, fragments, .. } = &claimed.record;
         tracing::info!(%ledger, %purpose, fragments = fragments.len(), "recovery begins");
         let restored = self.records.restored().await?;
-        if restored.is_some_and(|restored| restored.covers(LEDGER_IDS, ledger.0)) {
+        if restored.is_some_and(|restored| restored.covers(LEDGER_IDS, ledger.counted())) {
             self.bring_back_strays(&claimed.record).await?;
         }
         let end = self.find_end(&claimed.record).await?;

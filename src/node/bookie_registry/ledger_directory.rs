@@ -91,7 +91,7 @@ impl Kept {
             Self::Nothing => false,
             Self::Everything => presence == LedgerPresence::Gone,
             Self::OfLostCluster(restored) => {
-                !restored.discarded && restored.covers(LEDGER_IDS, ledger.0)
+                !restored.discarded && restored.covers(LEDGER_IDS, ledger.counted())
             }
         }
     }

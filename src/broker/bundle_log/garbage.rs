@@ -1,0 +1,175 @@
+//! Frees the space of a bundle's log: copies what sparse segments still hold, and deletes segments that
+//! hold nothing needed.
+//!
+//! The table has only confirmed changes, and new places are only in the last segment. So another segment
+//! without a place is needed by no later owner either, and even a deposed owner may delete it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use futures_util::{StreamExt, stream};
+
+use super::format::{Change, Entries, ListedSegment, Moved, Place};
+use super::log::BundleLog;
+use super::runs::Span;
+use super::table::Table;
+use crate::broker::managed_ledger::ManagedLedgerError;
+use crate::domain::{Instant, LedgerId};
+use crate::{in_state, reached};
+
+/// The weight copied in one round, in full segments.
+const ROUND_SEGMENTS: u64 = 8;
+/// A segment is small below this part of a full one. Each takeover may leave such a segment.
+const SMALL_PART: u64 = 8;
+/// Small segments that are left alone.
+const SMALL_MAX: usize = 8;
+/// Copies under way at the same time.
+const COPIES_MAX: usize = 32;
+
+/// Something that is copied in one entry.
+#[derive(Debug)]
+pub(super) enum Piece {
+    /// A record or a part of a value of a topic.
+    Content(String, Place),
+    /// Consecutive runs of a virtual ledger.
+    Runs(u64, Vec<Span>),
+}
+
+/// Returns the segments that can be deleted, and the numbers of those to be emptied now.
+pub(super) fn survey(table: &Table, full: u64) -> (Vec<ListedSegment>, BTreeSet<u32>) {
+    let needed = table.needed();
+    let closed = table.segments.iter().take(table.segments.len().saturating_sub(1));
+    let (used, unused): (Vec<ListedSegment>, _) =
+        closed.partition(|segment| needed.contains_key(&segment.number));
+    let is_small = |segment: &ListedSegment| segment.weight < full / SMALL_PART;
+    let has_many_small = used.iter().filter(|segment| is_small(segment)).count() > SMALL_MAX;
+    let (mut sparse, mut copied) = (BTreeSet::new(), 0);
+    for segment in &used {
+        let weight = needed[&segment.number];
+        let is_wasteful = 2 * weight < segment.weight || (has_many_small && is_small(segment));
+        if is_wasteful && copied < ROUND_SEGMENTS * full {
+            copied += weight;
+            sparse.insert(segment.number);
+        }
+    }
+    (unused, sparse)
+}
+
+/// Returns everything that is needed of these segments. Neighbouring runs are joined up to `entry_bytes`,
+/// which shortens the table and later reads.
+pub(super) fn pieces(table: &Table, segments: &BTreeSet<u32>, entry_bytes: usize) -> Vec<Piece> {
+    let mut pieces = Vec::new();
+    if segments.is_empty() {
+        return pieces;
+    }
+    for (topic, mut row) in table.rows_from("") {
+        let places = row.places().filter(|place| segments.contains(&place.segment));
+        pieces.extend(places.map(|place| Piece::Content(topic.to_owned(), *place)));
+    }
+    for (ledger, runs) in &table.ledgers {
+        let (mut end, mut bytes) = (None, 0);
+        for span in runs.spans_from(0).filter(|(_, place)| segments.contains(&place.segment)) {
+            let follows = end.replace(span.0.end) == Some(span.0.start);
+            bytes += span.1.bytes as usize;
+            match pieces.last_mut() {
+                Some(Piece::Runs(_, spans)) if follows && bytes <= entry_bytes => spans.push(span),
+                _ => {
+                    bytes = span.1.bytes as usize;
+                    pieces.push(Piece::Runs(*ledger, vec![span]));
+                }
+            }
+        }
+    }
+    pieces
+}
+
+/// Reads a piece and returns the change that stores it again.
+pub(super) async fn copy_of(log: &BundleLog, piece: Piece) -> Result<Change, ManagedLedgerError> {
+    match piece {
+        Piece::Content(topic, from) => {
+            let content = log.read_content(&topic, from).await?;
+            Ok(Change::Move(Moved { topic, from, content }))
+        }
+        Piece::Runs(ledger, spans) => {
+            let first = spans.first().map_or(0, |(numbers, _)| numbers.start);
+            let payloads = log.read_runs(ledger, spans).await?;
+            Ok(Change::Copy(Entries { ledger, first, payloads }))
+        }
+    }
+}
+
+/// Works in rounds until the log ends.
+pub(super) async fn collect_garbage(log: Arc<BundleLog>) {
+    let mut collector = Collector { log: &log, unused: BTreeMap::new(), settled: None };
+    log.until_end(Box::pin(async {
+        loop {
+            log.services.runtime.clock.sleep(log.services.config.trim_interval).await;
+            collector.copy().await;
+            collector.delete().await;
+        }
+    }))
+    .await;
+}
+
+struct Collector<'a> {
+    log: &'a BundleLog,
+    /// Segments without a place, with the time at which that was first seen.
+    unused: BTreeMap<u32, (LedgerId, Instant)>,
+    /// The last segment at a round that had nothing to copy. Every change alters its weight.
+    settled: Option<ListedSegment>,
+}
+
+impl Collector<'_> {
+    fn plan(&mut self) -> Vec<Piece> {
+        let services = &self.log.services;
+        let (config, now) = (&services.config.sharing, services.runtime.clock.now());
+        let table = self.log.table.lock();
+        let last = table.segments.last().copied();
+        if last == self.settled {
+            return Vec::new();
+        }
+        let (unused, sparse) = survey(&table, config.segment_weight);
+        for segment in unused {
+            self.unused.entry(segment.number).or_insert((LedgerId(segment.ledger), now));
+        }
+        self.settled = last.filter(|_| sparse.is_empty());
+        pieces(&table, &sparse, config.log_entry_bytes)
+    }
+
+    /// Copies from sparse segments. A piece that cannot be read does not hold the others back.
+    async fn copy(&mut self) {
+        let (log, pieces) = (self.log, self.plan());
+        if pieces.is_empty() {
+            return;
+        }
+        let _state = in_state!("bundle log: copying");
+        reached!("bundle log: a sparse segment is copied");
+        let copy = |piece| async move { log.write(Some(copy_of(log, piece).await?), None).await };
+        let mut copies = stream::iter(pieces).map(copy).buffer_unordered(COPIES_MAX);
+        let mut all = Ok(());
+        while let Some(copied) = copies.next().await {
+            all = all.and(copied);
+        }
+        if let Err(error) = all {
+            tracing::warn!(bundle = %log.bundle, %error, "entries not copied; will retry");
+        }
+    }
+
+    /// Deletes unused segments. Checkpoints list them until then, so that the next owner can do it.
+    async fn delete(&mut self) {
+        let services = &self.log.services;
+        let keep_time = services.config.sharing.bundle_ledger_keep_time;
+        for (number, (ledger, since)) in self.unused.clone() {
+            if services.runtime.clock.now().since(since) < keep_time {
+                continue;
+            }
+            if let Err(error) = services.ledgers.delete(ledger).await {
+                return tracing::warn!(%ledger, %error, "segment not deleted; will retry");
+            }
+            reached!("bundle log: a segment was deleted");
+            self.unused.remove(&number);
+            self.log.table.lock().segments.retain(|segment| segment.number != number);
+            self.log.readers.lock().remove(&number);
+        }
+    }
+}
