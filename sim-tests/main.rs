@@ -11,6 +11,7 @@ mod failed_sync;
 mod flipped_bytes;
 mod journal_directories;
 mod ledger_directories;
+mod many_topics;
 mod metadata_group;
 mod metadata_members;
 mod mixed_versions;

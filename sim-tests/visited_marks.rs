@@ -30,7 +30,7 @@ fn print() {
 #[test]
 fn listed_tests_reach_their_marks() {
     let mut expected: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for mark in MARKS {
+    for mark in MARKS.iter() {
         let tests = match (env!("CARGO_CRATE_NAME"), mark.reach) {
             ("seawall", Reach::Unit(tests))
             | ("sim_tests", Reach::Scenario(tests))

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use seawall::broker::SubscriptionType;
-use seawall::domain::Position;
+use seawall::domain::{Formats, Position};
 use seawall::runtime::sim::{SimNode, World, WorldSettings};
 use seawall::runtime::{Runtime, Shutdown, Task};
 use seawall::simulator::cluster::Cluster;
@@ -82,6 +82,8 @@ pub fn scripted(seed: u64, topology: Topology) -> Plan {
         garbage_interval: Duration::from_secs(5),
         journal_keep_files: 0,
         consumed_ledger_age_max: Duration::from_secs(24 * 3600),
+        sharing: None,
+        formats: Formats::default(),
         ..Plan::draw(seed, topology)
     }
 }

@@ -430,6 +430,7 @@ fn configure(host: &str, index: usize, roles: Roles, plan: &Plan) -> NodeConfig 
     config.broker.defaults.deduplication = plan.deduplication;
     config.broker.cursor_ledger_entries_max = plan.cursor_ledger_entries_max;
     config.broker.trim_interval = Duration::from_secs(3);
+    config.broker.sharing = plan.sharing.clone().unwrap_or_default();
     config.broker.delays_stored_min = 1;
     config.broker.ownership.session_time_to_live = Duration::from_secs(3);
     config.broker.ownership.shedding_interval = Duration::from_secs(5);

@@ -12,6 +12,7 @@ use super::feature_history::FeatureHistory;
 use super::guest_history::GuestHistory;
 use super::metadata_history::MetadataHistory;
 use super::promises::NodePromises;
+use super::quiet_history::QuietTopic;
 use super::recorded_event::RecordedEvent;
 use super::stream_history::StreamHistory;
 use super::table_history::TableHistory;
@@ -160,6 +161,7 @@ pub struct ListedLedger {
 
 #[derive(Debug, Default)]
 pub struct History {
+    pub quiet_topics: BTreeMap<String, QuietTopic>,
     pub publishes: BTreeMap<MessageNumber, PublishRecord>,
     /// In order of arrival.
     pub deliveries: Vec<DeliveryRecord>,

@@ -3,8 +3,11 @@
 //! that the named tests reach their marks.
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
-#[derive(Debug)]
+use super::bundle_log_marks::BUNDLE_LOG_MARKS;
+
+#[derive(Clone, Debug)]
 pub struct ListedMark {
     /// Name in the code.
     pub name: &'static str,
@@ -43,11 +46,11 @@ pub fn unreached(visited: &BTreeMap<String, u64>) -> impl Iterator<Item = &'stat
     MARKS.iter().filter(|mark| !visited.contains_key(mark.name))
 }
 
-const fn seeds(seeds: u64, name: &'static str) -> ListedMark {
+pub(super) const fn seeds(seeds: u64, name: &'static str) -> ListedMark {
     ListedMark { name, reach: Reach::Seeds(seeds) }
 }
 
-const fn unit(tests: &'static str, name: &'static str) -> ListedMark {
+pub(super) const fn unit(tests: &'static str, name: &'static str) -> ListedMark {
     ListedMark { name, reach: Reach::Unit(tests) }
 }
 
@@ -59,12 +62,15 @@ const fn property(tests: &'static str, name: &'static str) -> ListedMark {
     ListedMark { name, reach: Reach::Property(tests) }
 }
 
-const fn hard(why: &'static str, name: &'static str) -> ListedMark {
+pub(super) const fn hard(why: &'static str, name: &'static str) -> ListedMark {
     ListedMark { name, reach: Reach::Hard(why) }
 }
 
-/// Every mark, sorted by name.
-pub const MARKS: &[ListedMark] = &[
+/// The lists of marks, each sorted by name.
+pub const LISTS: &[&[ListedMark]] = &[GENERAL_MARKS, BUNDLE_LOG_MARKS];
+pub static MARKS: LazyLock<Vec<ListedMark>> = LazyLock::new(|| LISTS.concat());
+
+const GENERAL_MARKS: &[ListedMark] = &[
     unit("access::tests::revoked_tokens", "access: a token is revoked"),
     unit("admin::tests::a_body_that_never", "admin: a request was not completed in time"),
     scenario("tunnels::one_reachable", "admin: a request was passed on to another broker"),

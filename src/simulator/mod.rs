@@ -3,6 +3,7 @@
 
 pub mod branch;
 /// One invariant per file.
+mod bundle_log_marks;
 pub mod checkers;
 /// Clients of a run, in simulated and real clusters.
 pub mod clients;
@@ -45,6 +46,8 @@ pub mod plan;
 pub mod profile;
 /// Promises of nodes about their own disks, checked after power losses.
 pub mod promises;
+mod quiet_clients;
+pub mod quiet_history;
 /// Kinds of events that the simulator adds to a recording.
 pub mod recorded_event;
 /// Result of one run.
@@ -54,6 +57,7 @@ mod run;
 pub mod run_spec;
 /// Node counts and replication.
 pub mod shape;
+mod sharing;
 /// Selection of single client steps.
 pub mod steps;
 /// The recorded history of a stream.

@@ -14,8 +14,10 @@ use super::profile::Profile;
 use super::run_spec::{RunSpec, Versions, Workload};
 use super::shape::Shape;
 pub use super::shape::Topology;
+use super::sharing::draw_sharing;
 use super::steps::Steps;
-use crate::domain::Formats;
+use crate::broker::SharingConfig;
+use crate::domain::{FormatLevel, Formats};
 use crate::runtime::mix;
 use crate::runtime::sim::World;
 
@@ -171,6 +173,8 @@ pub struct Plan {
     pub tunnel: bool,
     /// Initial formats of every node, unless drawn. Set by scenarios.
     pub formats: Formats,
+    /// The settings of the logs of bundles, in a run that reaches format level 7.
+    pub sharing: Option<SharingConfig>,
 }
 
 impl Plan {
@@ -247,6 +251,8 @@ impl Plan {
             .filter(|kind| kind.fits(shape))
             .filter(|kind| profile.allows(*kind, || !calm && draw.chance(kind.as_str(), 50)))
             .collect();
+        let sharing = draw_sharing(&draw, topology);
+        let level = if sharing.is_some() { FormatLevel::Seven } else { FormatLevel::DEFAULT };
         // Older formats have no transactions.
         let has_transfers =
             spec.versions.are_newest() && draw.chance("transfers", TRANSFERS_PERCENT);
@@ -340,7 +346,8 @@ impl Plan {
             },
             encrypts: topology != Topology::Standalone && draw.chance("tls", TLS_PERCENT),
             tunnel: topology == Topology::Swarm && draw.chance("tunnel", TUNNEL_PERCENT),
-            formats: Formats::default(),
+            formats: Formats::writing(level),
+            sharing,
         }
     }
 }
@@ -371,6 +378,7 @@ impl Plan {
         "guests",
         "features",
         "failover",
+        "sharing",
         "tls",
         "tunnel",
     ];
@@ -401,6 +409,7 @@ impl Plan {
             ("guests", self.workloads.contains(&Workload::Guests).to_string()),
             ("features", self.workloads.contains(&Workload::Features).to_string()),
             ("failover", self.fails_over.to_string()),
+            ("sharing", self.sharing.is_some().to_string()),
             ("tls", self.has_tls().to_string()),
             ("tunnel", self.tunnel.to_string()),
         ];

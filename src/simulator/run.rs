@@ -8,7 +8,7 @@ use futures_util::future::ready;
 
 use super::checkers::{
     COMPACTED_LEDGERS, ClusterState, Finding, NOTHING_LEFT_BEHIND, REPLICAS_AGREE, REPLICATION,
-    final_chain, holder,
+    TABLES_ARE_STORED, holder, served_chain,
 };
 use super::clients::{Clients, Machine, Outcome, SETUP_LIMIT, Stage, TICK};
 use super::cluster::Cluster;
@@ -141,6 +141,7 @@ pub(super) async fn run(world: World, plan: Arc<Plan>, history: SharedHistory) -
     run.clients.start_register_clients();
     run.clients.start_stream_clients();
     run.clients.start_guests();
+    run.clients.start_quiet_topics();
     let mut started = run.start_table().await;
     if started.is_ok() {
         started = run.clients.start_transfers().await;
@@ -251,18 +252,24 @@ impl Run {
             let finding = self.check_replicas().await;
             outcome.findings.push(finding);
         }
+        let read = |stage: &SimStage| {
+            let state = stage.cluster_state()?;
+            Some(ready(Ok(ClusterState { nodes: stage.serving(), ..state })))
+        };
+        if self.clients.plan.sharing.is_some() && outcome.recovered_after.is_some() {
+            self.clients.check_quiet_topics(outcome).await;
+            let finding = self.clients.check_state(&TABLES_ARE_STORED, read).await;
+            // With mixed versions there may be no log.
+            let is_news = finding.compared > 0 || !finding.violations.is_empty();
+            outcome.findings.extend(is_news.then_some(finding));
+        }
         if !self.clients.history.lock().tables.writes.is_empty() {
-            let read = |stage: &SimStage| stage.cluster_state().map(|state| ready(Ok(state)));
             let finding = self.clients.check_state(&COMPACTED_LEDGERS, read).await;
             outcome.findings.push(finding);
         }
         if outcome.recovered_after.is_some() {
             self.clients.receive_unacknowledged(outcome).await;
             self.read_statistics().await;
-            let read = |stage: &SimStage| {
-                let state = stage.cluster_state()?;
-                Some(ready(Ok(ClusterState { nodes: stage.serving(), ..state })))
-            };
             let finding = self.clients.check_state(&NOTHING_LEFT_BEHIND, read).await;
             outcome.findings.push(finding);
         }
@@ -300,14 +307,13 @@ impl Run {
         let _ = self.clients.while_supervised("ask for statistics", work, SETUP_LIMIT).await;
     }
 
-    /// Reads the ledgers of each topic from metadata.
+    /// Reads the ledgers of each topic from its record.
     async fn read_chains(&mut self) {
         let serving = self.serving();
-        let Some(metadata) = serving.first().map(|node| node.metadata()) else { return };
         let (topics, history) = (self.clients.topics.clone(), self.clients.history.clone());
         let work = async move {
             for topic in topics {
-                if let Some(chain) = final_chain(&metadata, &topic).await {
+                if let Some(chain) = served_chain(&serving, &topic).await {
                     history.lock().final_chains.insert(topic, chain);
                 }
             }

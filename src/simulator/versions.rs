@@ -18,8 +18,8 @@ use crate::{invariant, reached};
 pub const FORMER: Formats = Formats::of_version_with(FormatLevel::Four);
 /// This version right after an upgrade: still writes the previous level.
 pub const UPGRADED: Formats = Formats::writing(FormatLevel::Four);
-/// This version, writing the newest level.
-pub const RAISED: Formats = Formats::writing(FormatLevel::Six);
+/// This version, writing the default level.
+pub const RAISED: Formats = Formats::writing(FormatLevel::DEFAULT);
 
 /// Maximum random draws per change; exceeds the number of nodes and any need.
 const CHANGE_DRAWS_MAX: u64 = 1 << 8;
@@ -40,6 +40,8 @@ pub(super) struct Operator {
     /// True if any node has written the newest level, after which the previous version may not
     /// return.
     raised: bool,
+    /// The formats to which nodes are raised: [`RAISED`], or a higher level.
+    goal: Formats,
 }
 
 impl Operator {
@@ -49,10 +51,16 @@ impl Operator {
         if plan.versions == Versions::Newest {
             return None;
         }
-        let mut operator =
-            Self { world: world.clone(), next: Duration::ZERO, number: 0, drawn: 0, raised: false };
+        let mut operator = Self {
+            world: world.clone(),
+            next: Duration::ZERO,
+            number: 0,
+            drawn: 0,
+            raised: false,
+            goal: plan.formats,
+        };
         operator.raised = operator.below(3) == 0;
-        let choices = if operator.raised { [UPGRADED, RAISED] } else { [FORMER, UPGRADED] };
+        let choices = if operator.raised { [UPGRADED, operator.goal] } else { [FORMER, UPGRADED] };
         for node in &mut cluster.nodes {
             node.set_formats(choices[operator.below(2) as usize]);
         }
@@ -75,17 +83,17 @@ impl Operator {
         let node = &mut cluster.nodes[index];
         let becomes = match (node.formats(), goes_on) {
             (FORMER, _) => UPGRADED,
-            (UPGRADED, true) if all_upgraded => RAISED,
+            (UPGRADED, true) if all_upgraded => self.goal,
             (UPGRADED, false) if !self.raised => FORMER,
-            (RAISED, false) => UPGRADED,
+            (formats, false) if formats == self.goal => UPGRADED,
             _ => return,
         };
         match becomes {
             FORMER => reached!("operator: back to the former version"),
-            RAISED => reached!("operator: the format level was raised"),
-            _ => {}
+            UPGRADED => {}
+            _ => reached!("operator: the format level was raised"),
         }
-        self.raised |= becomes == RAISED;
+        self.raised |= becomes == self.goal;
         node.set_formats(becomes);
         let in_order = self.below(3) > 0;
         if in_order && node.serving().is_some() && node.machine.admit_operation(RESTART) {
@@ -94,7 +102,7 @@ impl Operator {
             node.machine.crash();
         }
         let met = |formats: Formats| cluster.nodes.iter().any(|node| node.may_run(formats));
-        invariant!(!(met(FORMER) && met(RAISED)), "the operator mixed incompatible versions");
+        invariant!(!(met(FORMER) && met(self.goal)), "the operator mixed incompatible versions");
     }
 
     fn below(&mut self, bound: u64) -> u64 {

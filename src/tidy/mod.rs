@@ -219,7 +219,9 @@ fn marks_are_named_once_and_listed() {
     let named: BTreeSet<&str> = seen.keys().map(String::as_str).collect();
     let listed: Vec<&str> =
         crate::simulator::mark_list::MARKS.iter().map(|mark| mark.name).collect();
-    assert!(listed.is_sorted(), "the list is in the order of names");
+    for list in crate::simulator::mark_list::LISTS {
+        assert!(list.is_sorted_by_key(|mark| mark.name), "each list is in the order of names");
+    }
     let listed: BTreeSet<&str> = listed.into_iter().collect();
     let unlisted: Vec<_> = named.difference(&listed).collect();
     assert!(unlisted.is_empty(), "not in src/simulator/mark_list.rs: {unlisted:#?}");

@@ -193,7 +193,8 @@ impl Ownership {
         name: &TopicName,
         authoritative: bool,
     ) -> Result<Lookup, BrokerError> {
-        self.locate_bundle(self.bundle_of(name).await?, authoritative).await
+        let bundle = self.bundle_of(name).await?;
+        self.locate_bundle(bundle, authoritative).await
     }
 
     /// Finds the broker that serves a bundle, as [`Self::locate`] does.

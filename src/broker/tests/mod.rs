@@ -5,6 +5,7 @@ mod sinks;
 
 mod access;
 mod administration;
+mod bundle_logs;
 mod compaction;
 mod deduplication;
 mod delays;

@@ -6,10 +6,12 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::bundle_logs::topic_record;
+use super::cluster_state::ClusterState;
 use super::finding::Finding;
 use crate::domain::LedgerId;
 use crate::ledger::LedgerRecord;
-use crate::metadata::{Metadata, MetadataError, Pages};
+use crate::metadata::{MetadataError, Pages};
 use crate::simulator::history::History;
 use crate::simulator::table_history::{TableFate, TableRead, TableWrite};
 
@@ -65,18 +67,17 @@ fn names(result: &str, ledger: LedgerId) -> bool {
 
 /// Returns the number of compacted ledgers and topics, or a ledger that its topic's record does not
 /// name: nothing would ever delete it.
-pub async fn compacted_ledgers_are_named(metadata: &Metadata) -> Result<u64, String> {
+pub async fn compacted_ledgers_are_named(state: &ClusterState) -> Result<u64, String> {
     let unread = |error: MetadataError| format!("metadata cannot be read: {error}");
     let mut compared = 1;
-    let mut pages = Pages::new(metadata, LedgerRecord::PREFIX);
+    let mut pages = Pages::new(&state.metadata, LedgerRecord::PREFIX);
     while let Some(page) = pages.next().await.map_err(unread)? {
         for (key, versioned) in &page {
             let ledger: LedgerRecord = serde_json::from_slice(&versioned.value)
                 .map_err(|error| format!("record {key}: {error}"))?;
             let Some(topic) = ledger.purpose.strip_prefix("compaction of ") else { continue };
-            let found = metadata.get(&format!("/topics/{topic}")).await.map_err(unread)?;
-            let record =
-                found.and_then(|found| serde_json::from_slice::<Record>(&found.value).ok());
+            let found = topic_record(&state.nodes, topic).await?;
+            let record = found.and_then(|found| serde_json::from_slice::<Record>(&found).ok());
             let named = record.into_iter().flat_map(|record| record.properties);
             let mut results = named.filter(|(name, _)| name == "compaction");
             compared += 1;

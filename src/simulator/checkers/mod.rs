@@ -8,6 +8,7 @@
 
 mod backlog;
 mod bookie_answers;
+mod bundle_logs;
 mod chunks;
 mod cluster_state;
 mod compacted_view;
@@ -57,10 +58,11 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 
 use super::history::History;
+pub use bundle_logs::quiet_topics_keep_all;
 pub use cluster_state::{ClusterState, Holder, holder};
 pub use finding::{Finding, Violation};
 pub use full_replication::full_replication;
-pub use single_writer::{BEHIND_ITS_END, final_chain};
+pub use single_writer::{BEHIND_ITS_END, final_chain, served_chain};
 
 /// A checker of a finished history.
 pub struct HistoryChecker {
@@ -241,7 +243,21 @@ pub const COMPACTED_LEDGERS: StateChecker = StateChecker {
     pause: Duration::from_secs(1),
     check: |state, finding| {
         let named = compacted_view::compacted_ledgers_are_named;
-        Box::pin(async move { finding.with(named(&state.metadata).await) })
+        Box::pin(async move { finding.with(named(&state).await) })
+    },
+};
+
+/// The table of each bundle is what its log has stored. Repeated, because a bundle may be moving.
+pub const TABLES_ARE_STORED: StateChecker = StateChecker {
+    name: "tables_are_stored",
+    promise: "P1",
+    task: "read the logs of bundles",
+    since: "the heal",
+    limit: Duration::from_secs(10),
+    check_limit: Duration::from_secs(120),
+    pause: Duration::from_secs(1),
+    check: |state, finding| {
+        Box::pin(async move { finding.with(bundle_logs::tables_are_stored(&state.nodes).await) })
     },
 };
 

@@ -2,11 +2,14 @@
 //! position in a receipt lies before the end that the next owner recovered.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use serde::Deserialize;
 
+use super::bundle_logs::topic_record;
 use super::finding::Finding;
 use crate::metadata::Metadata;
+use crate::node::Node;
 use crate::simulator::history::{FinalChain, History, ListedLedger};
 
 /// Text of the violation for a receipt whose position is beyond the end of its ledger. The run
@@ -21,8 +24,16 @@ struct Record {
 
 /// Reads a topic's record. Returns `None` if it does not exist or metadata does not respond.
 pub async fn final_chain(metadata: &Metadata, topic: &str) -> Option<FinalChain> {
-    let found = metadata.get(&format!("/topics/{topic}")).await.ok()??;
-    let record: Record = serde_json::from_slice(&found.value).ok()?;
+    chain_in(&metadata.get(&format!("/topics/{topic}")).await.ok()??.value)
+}
+
+/// Reads a topic's record through brokers, which also find it in the log of a bundle.
+pub async fn served_chain(nodes: &[Arc<Node>], topic: &str) -> Option<FinalChain> {
+    chain_in(&topic_record(nodes, topic).await.ok()??)
+}
+
+fn chain_in(record: &[u8]) -> Option<FinalChain> {
+    let record: Record = serde_json::from_slice(record).ok()?;
     Some(FinalChain { epoch: record.epoch, ledgers: record.ledgers })
 }
 

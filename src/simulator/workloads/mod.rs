@@ -8,6 +8,7 @@ mod features;
 mod guests;
 mod join;
 mod publish;
+mod quiet_topics;
 mod registers;
 mod rewind;
 mod session;
@@ -24,6 +25,7 @@ pub use features::{
 pub use guests::{TOKEN_KEY, access_for_guests, change_permission, revoke_tokens, visit};
 pub use join::{JOINERS, join};
 pub use publish::{check_writable, publish};
+pub use quiet_topics::{read_quiet_topic, visit_quiet_topic};
 pub use registers::{read_registers, use_registers, watch_registers};
 pub use rewind::rewind;
 pub use session::{

@@ -1,0 +1,166 @@
+//! Topics in the logs of their bundles.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use super::cluster::{consumer, producer};
+use super::sinks::{pause, probe, until};
+use super::{Cluster, ConsumerProbe, in_runtime, options, publish};
+use crate::broker::{
+    BrokerError, InitialPosition, Policies, PolicyLevel, SkipTo, SubscriptionType, Topic,
+};
+use crate::domain::{BookieId, FormatLevel, Formats, Position, TopicName};
+use crate::ledger::testing::in_one_thread;
+
+const RECORD: &str = "/topics/persistent://public/default/t";
+
+fn name() -> TopicName {
+    TopicName::parse("t").unwrap()
+}
+
+/// Returns another broker, at level 7.
+fn raised(cluster: &mut Cluster) -> Cluster {
+    cluster.change(|config| {
+        config.formats = Formats::writing(FormatLevel::Seven);
+        (config.sharing.segment_weight, config.sharing.virtual_entries_max) = (2000, 4);
+        config.sharing.busy_topic_rate = 0;
+    });
+    cluster.another()
+}
+
+async fn subscribed(cluster: &Cluster) -> Topic {
+    let topic = cluster.topic("t").await;
+    topic.create_subscription("s", InitialPosition::Earliest, Vec::new()).await.unwrap();
+    topic
+}
+
+async fn store(topic: &Topic, numbers: Range<u64>) -> Vec<Position> {
+    let (producer, sink) = producer(topic).await;
+    producer.publish(publish(numbers.clone()));
+    let outcomes = sink.outcomes(numbers.count()).await;
+    outcomes.into_iter().map(|(_, result)| result.unwrap()).collect()
+}
+
+async fn expect_backlog(topic: &Topic, numbers: Range<u64>) {
+    let (_consumer, sink) = consumer(topic, options("s", SubscriptionType::Shared), 100).await;
+    let expected: Vec<u64> = numbers.collect();
+    assert_eq!(sink.numbers(expected.len()).await, expected);
+}
+
+#[test]
+fn messages_keep_their_positions_in_virtual_and_own_ledgers() {
+    in_runtime(|| async {
+        let first = raised(&mut Cluster::new());
+        let topic = subscribed(&first).await;
+        let mut positions = [store(&topic, 0..4).await, store(&topic, 4..6).await].concat();
+        topic.skip("s", SkipTo::Position(positions[1])).await.unwrap();
+        let second = first.another();
+        let topic = second.topic("t").await;
+        positions.extend(store(&topic, 6..8).await);
+        assert!(positions.is_sorted());
+        assert_eq!([0, 4, 6].map(|at| positions[at].ledger.is_virtual()), [true, false, true]);
+        expect_backlog(&topic, 2..8).await;
+        assert!(!second.has(RECORD).await);
+        assert!(second.broker.audit_logs().await.unwrap() > 0);
+    });
+}
+
+#[test]
+fn changes_that_a_failed_segment_lacks_are_stored_in_the_next() {
+    in_runtime(|| async {
+        let cluster = raised(&mut Cluster::new());
+        cluster.bookies.get(BookieId(1)).refuse_from(3);
+        let topic = subscribed(&cluster).await;
+        for number in 0..3 {
+            store(&topic, number..number + 1).await;
+        }
+        cluster.broker.audit_logs().await.unwrap();
+        expect_backlog(&cluster.another().topic("t").await, 0..3).await;
+    });
+}
+
+#[test]
+fn a_deposed_owner_stores_nothing_and_admits_no_consumer() {
+    in_runtime(|| async {
+        let mut first = raised(&mut Cluster::new());
+        first.change(|config| config.sharing.segment_weight = 1 << 20);
+        let topic = subscribed(&first.another()).await;
+        store(&topic, 0..2).await;
+        let (producer, sink) = producer(&topic).await;
+        let second = first.another().topic("t").await;
+        producer.publish(publish(2..3));
+        assert!(sink.outcomes(1).await[0].1.is_err());
+        let third = first.topic("t").await;
+        let late =
+            second.subscribe(options("s", SubscriptionType::Shared), probe::<ConsumerProbe>());
+        assert!(late.await.is_err());
+        expect_backlog(&third, 0..2).await;
+    });
+}
+
+#[test]
+fn an_older_topic_is_imported_and_stays_deleted() {
+    in_runtime(|| async {
+        let mut old = Cluster::new();
+        let topic = subscribed(&old).await;
+        let positions = store(&topic, 0..3).await;
+        topic.skip("s", SkipTo::Position(positions[0])).await.unwrap();
+        let new = raised(&mut old);
+        let topic = new.topic("t").await;
+        store(&topic, 3..5).await;
+        expect_backlog(&topic, 1..5).await;
+        assert!(!new.has(RECORD).await);
+        // As after a crash at the end of the import.
+        new.put(RECORD, r#"{"format":1,"epoch":1,"next_index":0,"ledgers":[]}"#).await;
+        assert_eq!(new.broker.topics(name().namespace()).await.unwrap(), [name()]);
+        new.broker.delete_topic(&name(), true).await.unwrap();
+        let gone = new.broker.topic(&name(), false).await;
+        assert_eq!(gone.err(), Some(BrokerError::TopicNotFound(name())));
+    });
+}
+
+#[test]
+fn a_broker_of_a_lower_level_continues_a_log_that_it_did_not_know() {
+    in_runtime(|| async {
+        let mut low = Cluster::new();
+        // Finds no log, and neither a topic.
+        assert!(low.broker.topic(&name(), false).await.is_err());
+        store(&subscribed(&raised(&mut low)).await, 0..2).await;
+        assert!(low.broker.topic(&name(), true).await.is_err());
+        // The first attempt may meet the other broker's next segment.
+        let _ = low.broker.topic(&name(), true).await;
+        expect_backlog(&low.topic("t").await, 0..2).await;
+    });
+}
+
+#[test]
+fn a_sleeping_topic_is_listed_and_follows_a_new_policy() {
+    in_one_thread(|| async {
+        let cluster = raised(&mut Cluster::with(|config| {
+            config.trim_interval = Duration::from_millis(50);
+            config.sharing.topic_sleep_time = Duration::ZERO;
+        }));
+        let broker = &cluster.broker;
+        store(&subscribed(&cluster).await, 0..3).await;
+        let backlog_asleep = async || {
+            until("sleep", || broker.loaded_topics().is_empty().then_some(())).await;
+            broker.sleepers.round().await;
+            broker.sleeping_topics()[name().namespace()].backlog
+        };
+        assert_eq!(backlog_asleep().await, 3);
+        assert_eq!(broker.topics(name().namespace()).await.unwrap(), [name()]);
+        assert!(broker.loaded_topics().is_empty());
+        let expiring = |policies: &mut Policies| {
+            policies.message_ttl = Some(1);
+            Ok(())
+        };
+        broker.change_policies(&PolicyLevel::Topic(name()), expiring).await.unwrap();
+        for _ in 0..3000 {
+            if backlog_asleep().await == 0 {
+                return;
+            }
+            pause().await;
+        }
+        panic!("the messages do not expire");
+    });
+}
