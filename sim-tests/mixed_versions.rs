@@ -168,7 +168,7 @@ fn a_former_version_refuses_a_disk_of_the_newest_level() {
             stage.pass(Duration::from_secs(3)).await;
             assert!(!stage.cluster.all_serve(), "a former version serves what it cannot read");
             let reason = stage.cluster.nodes[0].gave_up_because.clone().unwrap_or_default();
-            assert!(reason.contains("format 5, this version reads up to 4"), "{reason}");
+            assert!(reason.contains("format 6, this version reads up to 4"), "{reason}");
         }
         stage.all_there(&acknowledged).await;
     });

@@ -64,6 +64,10 @@ def count_topics(node):
 def main(topics=1_000_000, bundles=128):
     os.environ["SEAWALL_FORMAT_LEVEL"] = "7"
     with tempfile.TemporaryDirectory() as folder, LocalCluster(folder) as cluster:
+        # `cluster local` passes no settings on to its nodes.
+        for node in cluster.nodes:
+            node.stop()
+            node.start()
         admin(cluster.nodes[0], "PUT", f"/admin/v2/namespaces/{NAMESPACE}", {"bundles": {"numBundles": bundles}})
         began = time.monotonic()
         for first in range(0, topics, ROUND):

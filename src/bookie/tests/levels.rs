@@ -54,7 +54,7 @@ async fn each_level_is_there_after_a_crash_at_the_other() {
     assert_eq!(cookies(&copy).await, ["1", "1"]);
 
     let raised = start_as(&copy, Formats::default()).await.unwrap();
-    assert_eq!(cookies(&copy).await, ["5", "5"]);
+    assert_eq!(cookies(&copy).await, ["6", "6"]);
     assert_holds(&raised, 1, 0..80).await;
     assert_holds(&raised, 2, 0..3).await;
     raised.checkpoint().await.unwrap();
@@ -67,7 +67,7 @@ async fn each_level_is_there_after_a_crash_at_the_other() {
 
     let back = start_as(&next, Formats::writing(FormatLevel::One)).await.unwrap();
     // Data written at the newest level remains.
-    assert_eq!(cookies(&next).await, ["5", "5"]);
+    assert_eq!(cookies(&next).await, ["6", "6"]);
     assert_holds(&back, 1, 0..100).await;
     add(&back, batch(1, 100..110, 300)).await.unwrap();
     let last = next.crash_copy(true).await;
@@ -99,7 +99,7 @@ async fn a_version_that_does_not_know_the_level_refuses_the_folder() {
     // After raising the level, a downgrade is refused even if nothing was written.
     start_as(&folder, Formats::default()).await.unwrap().stop().await;
     let Err(refused) = start_as(&folder, FORMER).await else { panic!("it started") };
-    assert!(refused.to_string().contains("format 5, this version reads up to 1"), "{refused}");
+    assert!(refused.to_string().contains("format 6, this version reads up to 1"), "{refused}");
     let bookie = start_as(&folder, Formats::writing(FormatLevel::One)).await.unwrap();
     assert_holds(&bookie, 1, 0..10).await;
     bookie.stop().await;
@@ -114,10 +114,10 @@ async fn raising_that_was_cut_short_goes_on() {
     let former = folder.runtime.disk.read_file(&cookie).await.unwrap().unwrap();
     start_as(&folder, Formats::default()).await.unwrap().stop().await;
     write_file(&folder.runtime, &cookie, former).await;
-    assert_eq!(cookies(&folder).await, ["1", "5"]);
+    assert_eq!(cookies(&folder).await, ["1", "6"]);
     // The level also applies after it was lowered again: the other directories may have been
     // written in between.
     start_as(&folder, Formats::writing(FormatLevel::One)).await.unwrap().stop().await;
-    assert_eq!(cookies(&folder).await, ["5", "5"]);
+    assert_eq!(cookies(&folder).await, ["6", "6"]);
     folder.remove().await;
 }
