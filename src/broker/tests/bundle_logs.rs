@@ -34,6 +34,12 @@ async fn subscribed(cluster: &Cluster) -> Topic {
     topic
 }
 
+/// Takes the topic over. The first attempt may lose against the former owner's next segment.
+async fn taken(cluster: &Cluster) -> Topic {
+    let _ = cluster.broker.topic(&name(), true).await;
+    cluster.topic("t").await
+}
+
 async fn store(topic: &Topic, numbers: Range<u64>) -> Vec<Position> {
     let (producer, sink) = producer(topic).await;
     producer.publish(publish(numbers.clone()));
@@ -55,7 +61,7 @@ fn messages_keep_their_positions_in_virtual_and_own_ledgers() {
         let mut positions = [store(&topic, 0..4).await, store(&topic, 4..6).await].concat();
         topic.skip("s", SkipTo::Position(positions[1])).await.unwrap();
         let second = first.another();
-        let topic = second.topic("t").await;
+        let topic = taken(&second).await;
         positions.extend(store(&topic, 6..8).await);
         assert!(positions.is_sorted());
         assert_eq!([0, 4, 6].map(|at| positions[at].ledger.is_virtual()), [true, false, true]);
@@ -75,7 +81,7 @@ fn changes_that_a_failed_segment_lacks_are_stored_in_the_next() {
             store(&topic, number..number + 1).await;
         }
         cluster.broker.audit_logs().await.unwrap();
-        expect_backlog(&cluster.another().topic("t").await, 0..3).await;
+        expect_backlog(&taken(&cluster.another()).await, 0..3).await;
     });
 }
 
@@ -127,9 +133,7 @@ fn a_broker_of_a_lower_level_continues_a_log_that_it_did_not_know() {
         assert!(low.broker.topic(&name(), false).await.is_err());
         store(&subscribed(&raised(&mut low)).await, 0..2).await;
         assert!(low.broker.topic(&name(), true).await.is_err());
-        // The first attempt may meet the other broker's next segment.
-        let _ = low.broker.topic(&name(), true).await;
-        expect_backlog(&low.topic("t").await, 0..2).await;
+        expect_backlog(&taken(&low).await, 0..2).await;
     });
 }
 
