@@ -194,6 +194,15 @@ impl Ownership {
         authoritative: bool,
     ) -> Result<Lookup, BrokerError> {
         let bundle = self.bundle_of(name).await?;
+        self.locate_bundle(bundle, authoritative).await
+    }
+
+    /// Finds the broker that serves a bundle, as [`Self::locate`] does.
+    pub(in crate::broker) async fn locate_bundle(
+        &self,
+        bundle: Bundle,
+        authoritative: bool,
+    ) -> Result<Lookup, BrokerError> {
         if self.topics.is_served(&bundle) {
             return Ok(Lookup::Local);
         }
