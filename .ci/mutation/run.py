@@ -7,9 +7,11 @@ holds all of it, and each mutant is woken in processes of its own.
     run.py test K/N PATTERN   wake each mutant (of the K-th of N parts, with such a name) against the tests that come by it
     run.py again PATTERN      the same for the survivors only
     run.py table              count by folder, and name the survivors
+    run.py sample COUNT KEY   draw so many mutants by KEY, build only them, and try seeds, then all tests; continues if repeated
+    run.py score              print the table of the sample
 """
 
-import json, os, random, re, shutil, signal, subprocess, sys, time
+import hashlib, json, os, random, re, shutil, signal, subprocess, sys, time, tomllib
 from collections import Counter, defaultdict
 from pathlib import Path
 
@@ -24,7 +26,11 @@ PROFILE = ["--config", "profile.dev.package.seawall.opt-level=1"]
 MEMORY = 6 << 30  # bytes of address space: a mutant that never stops may eat without end
 SECONDS = float(os.environ.get("SEAWALL_MUTATION_SECONDS", "60"))  # of tests against one mutant
 SEEDS = int(os.environ.get("SEAWALL_MUTATION_SEEDS", "16"))  # of the swarm, each a test
-FOLDERS = ["src/ledger", "src/bookie/journal", "src/metadata/consensus", "src/broker/cursor", "src/broker/topic_state"]
+SAMPLE = WORK / "sample.json"
+SAMPLE_SEEDS = int(os.environ.get("SEAWALL_MUTATION_SAMPLE_SEEDS", "300"))
+OVERDRAW = 3  # mutants drawn for each one of a sample, because many do not compile
+FOLDERS = ["src/ledger", "src/bookie", "src/metadata", "src/broker/cursor", "src/broker/managed_ledger", "src/broker/ownership",
+           "src/broker/topic_state"]
 
 
 def folder(file):
@@ -33,6 +39,11 @@ def folder(file):
 
 def names():
     return [mutant["name"] for mutant in json.loads(LIST.read_text())]
+
+
+def save(path, value):
+    path.with_suffix(".part").write_text(json.dumps(value))
+    path.with_suffix(".part").rename(path)
 
 
 def cargo(*arguments, capture=False):
@@ -66,15 +77,21 @@ def guilty(map_of_file, start, end):
     return min(around)[1] if around else []
 
 
-def build():
+def build(count=None, key=""):
+    """Builds all mutants, or the first `count` that compile in the random order of `key`. Returns their numbers."""
+    SAMPLE.unlink(missing_ok=True)
     COPY.mkdir(parents=True, exist_ok=True)
     before = names() if LIST.exists() else []
     with LIST.open("w") as out:
         subprocess.run(["cargo", "mutants", "--list", "--json"], cwd=ROOT, stdout=out, check=True)
+    if count:
+        drawn = json.loads(LIST.read_text())
+        random.Random(key).shuffle(drawn)
+        LIST.write_text(json.dumps(drawn[:OVERDRAW * count]))
     subprocess.run(["cargo", "build", "--quiet", "--manifest-path", HERE / "switch/Cargo.toml",
                     "--target-dir", WORK / "switch"], check=True)
     dropped, unplaced = {}, set()
-    if names() == before and UNVIABLE.exists():
+    if not count and names() == before and UNVIABLE.exists():
         known = json.loads(UNVIABLE.read_text())
         dropped = {int(number): why for number, why in known.items() if why != NO_PLACE}
     else:
@@ -108,6 +125,9 @@ def build():
         {**{str(number): why for number, why in dropped.items()},
          **{str(number): NO_PLACE for number in unplaced}}, indent=1))
     print(f"{len(mutants)} mutants, {len(dropped)} do not compile, {len(unplaced)} could not be placed", flush=True)
+    viable = [number for number in range(len(mutants)) if number not in dropped and number not in unplaced][:count]
+    if count:
+        switch(set(range(len(mutants))) - set(viable))
     done = cargo("test", "--no-run", "--message-format=json", *PROFILE, capture=True)
     built = {}
     for line in done.stdout.splitlines():
@@ -118,6 +138,7 @@ def build():
         sys.exit("the tests do not build")
     BINARIES.write_text(json.dumps(built, indent=1))
     print(built)
+    return viable
 
 
 def run(command, seconds, mutant=None, seen=None):
@@ -154,7 +175,7 @@ def command(built, binary, names):
     return [built[binary], "--exact", "--test-threads", "1", *names]
 
 
-def measure():
+def measure(seeds=SEEDS):
     built = json.loads(BINARIES.read_text())
     known = {(one["binary"], one["test"]): one for one in json.loads(TESTS.read_text())} if TESTS.exists() else {}
     known = {key: one for key, one in known.items() if one["ended"] == "passed"}
@@ -165,7 +186,7 @@ def measure():
         # The copy is not the tree whose style is tested.
         wanted += [(binary, test) for test in tests if not test.startswith(("tidy", "fidelity"))]
     if "seawall" in built:
-        wanted += [("seeds", str(seed)) for seed in range(SEEDS)]
+        wanted += [("seeds", str(seed)) for seed in range(seeds)]
     measured, seen = [], WORK / "seen"
     for binary, test in wanted:
         one = known.get((binary, test))
@@ -176,9 +197,10 @@ def measure():
             one = {"binary": binary, "test": test, "ended": ended, "seconds": round(seconds, 3), "by": by}
             if ended != "passed":
                 print(f"not used, {ended} with none awake: {binary} {test}", flush=True)
+            known[binary, test] = one
+            save(TESTS, list(known.values()))
         measured.append(one)
-        TESTS.with_suffix(".part").write_text(json.dumps(measured))
-    TESTS.with_suffix(".part").rename(TESTS)
+    save(TESTS, measured)
     used = [one for one in measured if one["ended"] == "passed" and one["by"]]
     print(f"{len(measured)} tests in {sum(one['seconds'] for one in measured):.0f} s, {len(used)} come by a mutant")
 
@@ -189,12 +211,12 @@ def first_failure(binary, names):
     return found.group(1) if found else f"seed {names[0]}" if binary == "seeds" else names[0]
 
 
-def hunt(number, tests, kills):
+def hunt(number, tests, kills, seconds_max=SECONDS):
     """Runs what comes by the mutant, the cheapest and most successful first, until something fails."""
     built = json.loads(BINARIES.read_text())
     left = sorted(tests, key=lambda one: one["seconds"] / (1 + 4 * kills[one["test"]]))
     spent, ran = 0.0, 0
-    while left and spent < SECONDS:
+    while left and spent < seconds_max:
         binary, batch, expected = left[0]["binary"], [], 0.0
         for one in left:
             if one["binary"] == binary and (not batch or (binary != "seeds" and expected + one["seconds"] < max(0.5, spent))):
@@ -264,6 +286,58 @@ def table():
             print(one["name"], f"({one['ran']} of {one['of']} tests)")
 
 
+def sample(count, key):
+    sources = sorted(path for name in ("src", "sim-tests", "proptests") for path in (ROOT / name).rglob("*.rs"))
+    drawn = [int(count), key, SAMPLE_SEEDS, hashlib.sha256(b"".join(map(Path.read_bytes, sources))).hexdigest()]
+    state = json.loads(SAMPLE.read_text()) if SAMPLE.exists() else {}
+    if state.get("drawn") != drawn:
+        state = {"drawn": drawn, "numbers": build(int(count), key), "verdicts": {}}
+        save(SAMPLE, state)
+    measure(SAMPLE_SEEDS)
+    sound = [one for one in json.loads(TESTS.read_text()) if one["ended"] == "passed"]
+    kills, listed = Counter(), names()
+    for number in state["numbers"]:
+        if listed[number] in state["verdicts"]:
+            continue
+        for stage in ("seeds", "tests"):
+            reaching = [one for one in sound if number in one["by"] and (one["binary"] == "seeds") == (stage == "seeds")]
+            said = hunt(number, reaching, kills, float("inf"))
+            if said["ended"] != "survived":
+                break
+        state["verdicts"][listed[number]] = {**said, "stage": stage}
+        save(SAMPLE, state)
+        print(said["ended"], listed[number], said.get("test", ""), flush=True)
+    score()
+
+
+def score():
+    state, mutants = json.loads(SAMPLE.read_text()), json.loads(LIST.read_text())
+    reasons = tomllib.loads((HERE / "excluded.toml").read_text())
+    counts, notes = defaultdict(Counter), []
+    for mutant in (mutants[number] for number in state["numbers"]):
+        name = mutant["name"]
+        said = state["verdicts"].get(name)
+        if said is None:
+            column = "not tried"
+        elif said["ended"] != "survived":
+            column = "by " + said["stage"]
+        else:
+            column = "excluded" if reasons.get(name, "").strip() else "survived"
+            notes.append(f"{column}: {name} {reasons.get(name, '')}")
+        counts[folder(mutant["file"])][column] += 1
+        counts["all"][column] += 1
+    columns = ["by seeds", "by tests", "survived", "excluded", "not tried"]
+    print("| folder | mutants |", " | ".join(columns), "|")
+    print("| --- " * (len(columns) + 2) + "|")
+    for name in [*FOLDERS, "all"]:
+        print(f"| {name} | {counts[name].total()} |", " | ".join(str(counts[name][column]) for column in columns), "|")
+    seeds, tests, survived, excluded, _ = (counts["all"][column] for column in columns)
+    if judged := seeds + tests + survived:
+        print(f"{seeds / judged:.0%} by seeds, {(seeds + tests) / judged:.0%} by seeds and tests, {excluded / (judged + excluded):.0%} excluded")
+    print(*sorted(notes), sep="\n")
+
+
 if __name__ == "__main__":
-    todo = {"build": build, "measure": measure, "test": test, "again": lambda pattern="": test(pattern=pattern, again=True), "table": table}
+    todo = {"build": build, "measure": measure, "test": test, "again": lambda pattern="": test(pattern=pattern, again=True), "table": table,
+            "sample": sample, "score": score}
     todo[sys.argv[1]](*sys.argv[2:])

@@ -10,7 +10,7 @@ use std::io::Write;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-const MUTANTS_MAX: usize = 8192;
+const MUTANTS_MAX: usize = 32768;
 
 static AWAKE: OnceLock<usize> = OnceLock::new();
 static SEEN: [AtomicBool; MUTANTS_MAX] = [const { AtomicBool::new(false) }; MUTANTS_MAX];
