@@ -6,6 +6,7 @@
     planted.py hunt [NAMES...]    hunt these bugs, or all; results of earlier hunts in the same sources are kept
     planted.py sample COUNT KEY   hunt so many bugs of each kind, chosen by KEY
     planted.py table              print the results of the last hunts
+    planted.py score              count the first 183 bugs whose rows say that seeds alone catch them
 """
 
 import concurrent.futures, hashlib, json, os, random, re, signal, subprocess, sys, time, tomllib
@@ -22,6 +23,7 @@ KINDS = {"unit": "unit", "property": "proptests", "scenario": "sim-tests", "also
 JOBS = int(os.environ.get("SEAWALL_JOBS", os.cpu_count()))
 SECONDS_MAX = 600  # of processor time for one run of tests: a bug may make them endless
 ALL_TESTS = "all tests pass with no bug awake"
+SCORE_SEEDS = 300
 PROPERTY_SEEDS = 12  # random cases differ by seed, and some bugs need several hundred
 
 
@@ -243,13 +245,25 @@ def line(one):
 
 
 def sample(count, key):
-    """Chooses so many rows of each kind."""
-    chosen = {}
+    """Chooses so many rows of each kind, without their long campaigns."""
+    chosen, quick = {}, rows()
+    for row in quick:
+        if row["caught_by"].get("seeds", 0) >= 20:
+            del row["caught_by"]["simulator"]
     for kind in KINDS:
-        having = [row for row in rows() if kind in row["caught_by"] and row["caught_by"].get("seeds", 0) < 20]
+        having = [row for row in quick if kind in row["caught_by"]]
         for row in random.Random(key + kind).sample(having, min(int(count), len(having))):
             chosen[row["name"]] = row
     return list(chosen.values())
+
+
+def score():
+    """Counts among a fixed set, which no later bug that suits the checkers can improve."""
+    first = (ROOT / "sim-tests/planted/first.txt").read_text().split()
+    caught_by = {row["name"]: row["caught_by"] for row in rows()}
+    others = [name for name in first if not 0 < caught_by[name].get("seeds", 0) <= SCORE_SEEDS]
+    print(f"{len(first) - len(others)} of the first {len(first)} planted bugs are caught within {SCORE_SEEDS} seeds")
+    print("the others:", *others)
 
 
 def main(action, *arguments):
@@ -264,6 +278,8 @@ def main(action, *arguments):
         sys.exit(not test())
     elif action == "sample":
         sys.exit(not hunt(sample(*arguments)))
+    elif action == "score":
+        score()
     elif action == "table":
         for one in sorted((one for one in results().values() if "bug" in one), key=lambda one: (one["kind"], one["bug"])):
             print(line(one))

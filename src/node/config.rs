@@ -14,7 +14,7 @@ use crate::domain::{FormatLevel, Formats};
 use crate::frontend::pulsar::PulsarConfig;
 use crate::ledger::repair::RepairConfig;
 use crate::ledger::{ENSEMBLE_MAX, LedgerConfig, Quorum};
-use crate::metadata::{MemberLimits, Observer};
+use crate::metadata::{MemberLimits, Observer, consensus};
 use crate::runtime::is_loopback;
 use crate::settings;
 use crate::settings::{NotEmpty, Refusal, Rule, SettingValue};
@@ -118,6 +118,8 @@ settings! {
         pub founders: Vec<String> = Vec::new(),
         #[internal]
         pub limits: MemberLimits = MemberLimits::default(),
+        #[internal]
+        pub consensus: consensus::Settings = consensus::Settings::default(),
         /// Receives every state transition of the member.
         #[internal]
         pub observer: Observer = Observer::default(),

@@ -63,6 +63,7 @@ fn member_config(config: &NodeConfig, id: MemberId) -> Result<ReplicatedConfig, 
     }
     Ok(ReplicatedConfig {
         limits: metadata.limits,
+        settings: metadata.consensus,
         observer: metadata.observer.clone(),
         contacts: metadata.addresses.clone(),
         ..ReplicatedConfig::below(&config.data, id, founders)

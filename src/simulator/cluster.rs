@@ -19,7 +19,7 @@ use crate::bookie::BookieConfig;
 use crate::domain::Formats;
 use crate::ledger::repair::RepairConfig;
 use crate::metadata::MemberLimits;
-use crate::metadata::consensus::Role;
+use crate::metadata::consensus::{Role, Settings};
 use crate::node::{Endpoint, MetadataConfig, Node, NodeConfig, Roles};
 use crate::runtime::sim::{Note, Recorder, SimNode, World};
 use crate::runtime::{Runtime, Shutdown};
@@ -210,6 +210,20 @@ impl ClusterNode {
         self.machine.rot(takes, count);
     }
 
+    /// Ends the process and empties the disk. Returns false if this fault is left out.
+    pub fn wipe(&self) -> bool {
+        self.machine.crash();
+        let is_wiped = self.machine.wipe_disk();
+        if is_wiped {
+            self.witness.saw(NodeFact::Wiped);
+        }
+        is_wiped
+    }
+
+    pub const fn bookie_config(&self) -> &BookieConfig {
+        &self.config.bookie
+    }
+
     /// Requests an orderly stop, as a signal would. The supervisor then restarts the node.
     pub fn stop_in_order(&self) {
         self.slot.lock().stop.trigger();
@@ -363,7 +377,9 @@ fn metadata_config(index: usize, roles: Roles, plan: &Plan) -> MetadataConfig {
         snapshot_part: plan.metadata_snapshot_part,
     };
     let member = index as u64 + 1;
-    MetadataConfig { addresses, member, founders, limits, ..MetadataConfig::default() }
+    let consensus =
+        Settings { append_entries: plan.metadata_append_entries, ..Settings::default() };
+    MetadataConfig { addresses, member, founders, limits, consensus, ..MetadataConfig::default() }
 }
 
 /// Returns the additional directories of this kind beside a bookie's first one.

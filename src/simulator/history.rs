@@ -10,6 +10,7 @@ use serde::Deserialize;
 
 use super::feature_history::FeatureHistory;
 use super::guest_history::GuestHistory;
+use super::ledger_history::LedgerTrial;
 use super::metadata_history::MetadataHistory;
 use super::promises::NodePromises;
 use super::recorded_event::RecordedEvent;
@@ -17,7 +18,7 @@ use super::stream_history::StreamHistory;
 use super::table_history::TableHistory;
 use super::transfer_history::TransferHistory;
 use crate::broker::SubscriptionType;
-use crate::domain::Position;
+use crate::domain::{LedgerId, Position};
 use crate::runtime::sim::{Note, Recorder};
 
 /// Location of a message: its entry and, if the entry is a batch, its index there.
@@ -207,6 +208,7 @@ pub struct History {
     pub clocks_behind: Duration,
     /// Promises of nodes about their own disks.
     pub promises: NodePromises,
+    pub ledgers: BTreeMap<LedgerId, LedgerTrial>,
     /// Places delivered so far, by topic and subscription.
     delivered: BTreeMap<(String, String), BTreeSet<Place>>,
     deliveries_seen: usize,

@@ -4,8 +4,8 @@ use std::future::Future;
 
 use super::checkers::{
     CONSENSUS_CHECKERS, ClusterState, FEATURE_CHECKERS, Finding, GUEST_CHECKERS, HISTORY_CHECKERS,
-    METADATA_CHECKERS, NEVER_EARLY, ORDER_PER_KEY, PROMISE_CHECKERS, STREAM_CHECKERS, StateChecker,
-    TABLE_CHECKERS, TRANSFER_CHECKERS,
+    LEDGER_CHECKERS, METADATA_CHECKERS, NEVER_EARLY, ORDER_PER_KEY, PROMISE_CHECKERS,
+    STREAM_CHECKERS, StateChecker, TABLE_CHECKERS, TRANSFER_CHECKERS,
 };
 use super::clients::{Clients, Outcome, Stage};
 
@@ -64,13 +64,14 @@ impl<S: Stage> Clients<S> {
         let metadata = METADATA_CHECKERS.iter().filter(|_| self.plan.register_clients > 0);
         let consensus = CONSENSUS_CHECKERS.iter().filter(|_| self.plan.shape.metadata > 1);
         let promises = PROMISE_CHECKERS.iter().filter(|_| !history.promises.is_empty());
+        let ledgers = LEDGER_CHECKERS.iter().filter(|_| !history.ledgers.is_empty());
         let streams = STREAM_CHECKERS.iter().filter(|_| history.streams.log.is_some());
         let tables = TABLE_CHECKERS.iter().filter(|_| history.tables.view.is_some());
         let transfers = TRANSFER_CHECKERS.iter().filter(|_| history.transfers.targets.is_some());
         let guests = GUEST_CHECKERS.iter().filter(|_| !history.guests.changes.is_empty());
         let keys = [&ORDER_PER_KEY].into_iter().filter(|_| history.has_keys);
         let delays = [&NEVER_EARLY].into_iter().filter(|_| history.has_keys);
-        let checkers = metadata.chain(consensus).chain(promises).chain(streams);
+        let checkers = metadata.chain(consensus).chain(promises).chain(ledgers).chain(streams);
         let checkers =
             checkers.chain(tables).chain(transfers).chain(guests).chain(keys).chain(delays);
         outcome.findings.extend(checkers.map(|checker| checker.check(&history)));

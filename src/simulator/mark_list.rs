@@ -392,6 +392,7 @@ pub const MARKS: &[ListedMark] = &[
     hard("two operators change the group at once", "metadata: two membership changes crossed"),
     seeds(1_000, "metadata: watches ended for want of a leader"),
     seeds(300, "nemesis: a bundle was given up"),
+    seeds(400, "nemesis: a kept journal file rotted"),
     seeds(300, "nemesis: a metadata member was replaced"),
     seeds(300, "nemesis: a topic was taken from an isolated broker"),
     seeds(1_000, "nemesis: metadata's leadership was moved"),

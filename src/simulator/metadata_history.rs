@@ -1,14 +1,17 @@
 //! The history of one run as direct clients of metadata and the members of its group recorded it.
 
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use crate::metadata::consensus::{
-    Entry, HardState, Index, Machine, MemberId, Membership, Message, Payload, SnapshotMark, Term,
-    Write,
+    Effect, Entry, Event, HardState, Index, Machine, MemberId, Membership, Message, Payload,
+    SnapshotMark, Term, Write,
 };
-use crate::metadata::store::Store;
-use crate::metadata::{MemberObserver, Observer, WatchEvent};
+use crate::metadata::store::{Command, Done, RequestId, Store};
+use crate::metadata::{MemberObserver, MetadataError, Observer, WatchEvent};
 use crate::runtime::mix;
 
 use super::history::SharedHistory;
+use super::member_steps::MemberSteps;
 use super::promises::member::{LogState, MemberFact};
 use super::promises::{NodeFact, NodeWitness};
 
@@ -150,6 +153,9 @@ pub struct MetadataHistory {
     pub sights: Vec<WatchSight>,
     /// Steps of the members, in order.
     pub consensus: Vec<ConsensusFact>,
+    pub steps: MemberSteps,
+    /// Results of changes that clients may repeat, in the order of the log.
+    pub results: Vec<(Index, RequestId, Result<Done, MetadataError>)>,
     next_value: u64,
     next_stream: u32,
     next_call: u64,
@@ -210,6 +216,8 @@ fn digest_of_events(events: &[WatchEvent]) -> u64 {
 struct Recorder {
     history: SharedHistory,
     witness: NodeWitness,
+    /// The term in which the member last spoke since its start.
+    term: AtomicU64,
 }
 
 impl Recorder {
@@ -273,11 +281,30 @@ impl MemberObserver for Recorder {
     }
 
     fn restored(&self, machine: &Machine) {
+        self.history.lock().metadata.steps.starts(machine.id());
+        self.term.store(0, Ordering::Relaxed);
         let found = MemberFact::Restored(machine.id(), LogState::of(machine));
         self.witness.saw(NodeFact::Member(found));
     }
 
-    fn writes(&self, _member: MemberId, write: &Write) {
+    fn handles(&self, machine: &Machine, event: &Event) {
+        self.history.lock().metadata.steps.handles(machine, event);
+    }
+
+    fn decided(&self, machine: &Machine, effects: &[Effect]) {
+        self.history.lock().metadata.steps.decided(machine, effects);
+    }
+
+    fn answers(&self, index: Index, command: &Command, result: &Result<Done, MetadataError>) {
+        let Command::Once { id, .. } = command else { return };
+        let results = &mut self.history.lock().metadata.results;
+        if results.last().is_none_or(|(last, ..)| *last < index) {
+            results.push((index, *id, result.clone()));
+        }
+    }
+
+    fn writes(&self, member: MemberId, write: &Write) {
+        self.history.lock().metadata.steps.writes(member, write);
         self.witness.saw(NodeFact::Member(MemberFact::of_write(write)));
     }
 
@@ -295,7 +322,11 @@ impl MemberObserver for Recorder {
     fn says(&self, member: MemberId, to: MemberId, message: &Message) {
         for fact in MemberFact::of_message(member, to, message) {
             match fact {
-                MemberFact::InTerm(_) => self.witness.saw(NodeFact::Member(fact)),
+                MemberFact::InTerm(term) => {
+                    if self.term.swap(term, Ordering::Relaxed) != term {
+                        self.witness.saw(NodeFact::Member(fact));
+                    }
+                }
                 _ => {
                     let is_rare = matches!(fact, MemberFact::Voted(..));
                     self.witness.promised(NodeFact::Member(fact), is_rare);
@@ -307,5 +338,9 @@ impl MemberObserver for Recorder {
 
 /// Returns an observer that records every step of the member on a node.
 pub fn recorder(history: &SharedHistory, witness: NodeWitness) -> Observer {
-    Observer(Some(std::sync::Arc::new(Recorder { history: history.clone(), witness })))
+    Observer(Some(std::sync::Arc::new(Recorder {
+        history: history.clone(),
+        witness,
+        term: 0.into(),
+    })))
 }

@@ -24,10 +24,14 @@ pub mod guest_history;
 /// The recorded actions and observations of clients.
 pub mod history;
 mod judge;
+/// The recorded history of direct clients of ledgers.
+pub mod ledger_history;
 /// Recovery times and their baseline.
 pub mod liveness;
 /// Every coverage mark and the kind of test that must reach it.
 pub mod mark_list;
+/// The rules of Raft for single steps.
+pub mod member_steps;
 /// The recorded history of direct metadata clients and of metadata members.
 pub mod metadata_history;
 /// Fault injection.

@@ -15,7 +15,7 @@ use super::run_spec::{RunSpec, Versions, Workload};
 use super::shape::Shape;
 pub use super::shape::Topology;
 use super::steps::Steps;
-use crate::domain::Formats;
+use crate::domain::{FormatLevel, Formats};
 use crate::runtime::mix;
 use crate::runtime::sim::World;
 
@@ -40,6 +40,10 @@ const TRANSFERS_PERCENT: u64 = 25;
 const GUESTS_PERCENT: u64 = 20;
 /// Share of swarm seeds with clients that use one feature each.
 const FEATURES_PERCENT: u64 = 20;
+/// Share of swarm seeds with direct clients of ledgers.
+const LEDGERS_PERCENT: u64 = 25;
+/// Share of the seeds without newer features whose nodes have an older format level.
+const OLD_LEVEL_PERCENT: u64 = 30;
 /// Share of runs over HTTP/2 whose nodes use TLS.
 const TLS_PERCENT: u64 = 40;
 
@@ -152,6 +156,8 @@ pub struct Plan {
     pub metadata_log_kept: u64,
     /// Size of a chunk of a metadata snapshot; small values split it into many.
     pub metadata_snapshot_part: usize,
+    /// Maximum entries in one message between members; small values make them catch up in steps.
+    pub metadata_append_entries: usize,
     /// Number of direct metadata clients.
     pub register_clients: u32,
     /// Maximum number of calls per direct metadata client.
@@ -171,6 +177,8 @@ pub struct Plan {
     pub tunnel: bool,
     /// Initial formats of every node, unless drawn. Set by scenarios.
     pub formats: Formats,
+    /// The level that all nodes of a run read and write, if it is not the newest.
+    pub old_level: Option<FormatLevel>,
 }
 
 impl Plan {
@@ -214,6 +222,13 @@ impl Plan {
     /// Returns the plan with nothing left out.
     fn whole(spec: &RunSpec) -> Self {
         let mut plan = Self::drawn(spec);
+        let newer = [Workload::Keys, Workload::Tables, Workload::Transfers, Workload::Features];
+        if newer.iter().any(|one| plan.workloads.contains(one))
+            || !spec.versions.are_newest()
+            || spec.topology == Topology::Loaded
+        {
+            plan.old_level = None;
+        }
         if spec.topology == Topology::Loaded {
             plan.safety_phase -= plan.lull;
             plan.lull = Duration::ZERO;
@@ -224,6 +239,7 @@ impl Plan {
             plan.publish_burst = 10;
             plan.producer_window = 32;
             plan.register_clients = 2;
+            plan.metadata_append_entries = 1024;
         }
         plan
     }
@@ -270,6 +286,11 @@ impl Plan {
                 .filter(|one| match one {
                     Workload::Keys => draw.chance("keys", KEYS_PERCENT),
                     Workload::Tables => draw.chance("tables", TABLES_PERCENT),
+                    Workload::Ledgers => {
+                        topology == Topology::Swarm
+                            && !calm
+                            && draw.chance("ledgers", LEDGERS_PERCENT)
+                    }
                     Workload::Transfers => has_transfers,
                     // A standalone node's metadata cannot be reached by the administrator.
                     Workload::Guests => {
@@ -325,6 +346,7 @@ impl Plan {
             metadata_log_bytes: draw.pick("metadata log", &[8 * 1024, 64 * 1024, 16 * 1024 * 1024]),
             metadata_log_kept: draw.pick("metadata log kept", &[0, 20, 1000]),
             metadata_snapshot_part: draw.pick("metadata part", &[1024, 1024 * 1024]),
+            metadata_append_entries: draw.pick("metadata append", &[2, 16, 1024, 1024]),
             register_clients: match topology {
                 Topology::Swarm => draw.between("register clients", 2, 4) as u32,
                 Topology::Standalone | Topology::Cluster | Topology::Loaded => 0,
@@ -341,6 +363,9 @@ impl Plan {
             encrypts: topology != Topology::Standalone && draw.chance("tls", TLS_PERCENT),
             tunnel: topology == Topology::Swarm && draw.chance("tunnel", TUNNEL_PERCENT),
             formats: Formats::default(),
+            old_level: draw.chance("old level", OLD_LEVEL_PERCENT).then(|| {
+                draw.pick("level", &[FormatLevel::One, FormatLevel::Two, FormatLevel::Four])
+            }),
         }
     }
 }
@@ -365,6 +390,8 @@ impl Plan {
         "burst",
         "ledger-directories",
         "journal-directories",
+        "level",
+        "ledgers",
         "keys",
         "tables",
         "transfers",
@@ -395,6 +422,8 @@ impl Plan {
             ("ledger-directories", self.ledger_directories.to_string()),
             ("journal-directories", self.journal_directories.to_string()),
             ("burst", self.publish_burst.to_string()),
+            ("level", self.old_level.unwrap_or(FormatLevel::NEWEST).number().to_string()),
+            ("ledgers", self.workloads.contains(&Workload::Ledgers).to_string()),
             ("keys", self.workloads.contains(&Workload::Keys).to_string()),
             ("tables", self.workloads.contains(&Workload::Tables).to_string()),
             ("transfers", self.workloads.contains(&Workload::Transfers).to_string()),

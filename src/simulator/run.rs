@@ -17,10 +17,10 @@ use super::nemesis::Nemesis;
 use super::plan::{FaultKind, Plan, Topology};
 use super::recorded_event::{RECOVERY, RecordedEvent};
 use super::versions::Operator;
-use super::workloads::{TABLE, Workload, property};
+use super::workloads::{TABLE, Workload, property, use_ledgers};
 use crate::bookie::Bookie;
 use crate::broker::{Policies, PolicyLevel};
-use crate::domain::TopicName;
+use crate::domain::{Formats, TopicName};
 use crate::node::Node;
 use crate::runtime::Runtime;
 use crate::runtime::sim::{Note, SimNode, World};
@@ -123,6 +123,12 @@ struct Run {
 
 pub(super) async fn run(world: World, plan: Arc<Plan>, history: SharedHistory) -> Outcome {
     let mut cluster = Cluster::create(&world, &plan, &history);
+    for node in &mut cluster.nodes {
+        history.lock().promises.watch_syncs(&node.machine, plan.seed);
+        if let Some(level) = plan.old_level {
+            node.set_formats(Formats::of_version_with(level));
+        }
+    }
     let operator = Operator::take_over(&world, &plan, &mut cluster);
     let stage = SimStage {
         cluster,
@@ -139,6 +145,7 @@ pub(super) async fn run(world: World, plan: Arc<Plan>, history: SharedHistory) -
     }
     run.clients.start_workloads();
     run.clients.start_register_clients();
+    run.start_ledger_clients();
     run.clients.start_stream_clients();
     run.clients.start_guests();
     let mut started = run.start_table().await;
@@ -195,6 +202,15 @@ impl Run {
         Ok(())
     }
 
+    fn start_ledger_clients(&mut self) {
+        let clients = &mut self.clients;
+        if clients.plan.workloads.contains(&Workload::Ledgers) {
+            let context = clients.context(Machine::Producers, &clients.stop_publishing);
+            let task = clients.spawn(Machine::Producers, "ledgers", use_ledgers(context));
+            clients.tasks.push(task);
+        }
+    }
+
     /// Records the beginning of a phase.
     fn phase(&self, name: &str) {
         self.clients.stage.world.recorder().note(|| Note::from(RecordedEvent::Phase).text(name));
@@ -242,6 +258,10 @@ impl Run {
             stage.cluster.supervise();
             nemesis.operate(&mut stage.cluster);
             stage.world.sleep(TICK).await;
+        }
+        if nemesis.is_operating() {
+            let detail = format!("a member is not replaced {OPERATOR_LIMIT:?} after the heal");
+            outcome.fail("P6", "liveness", detail);
         }
     }
 

@@ -48,6 +48,8 @@ pub enum Workload {
     Damage,
     /// Direct clients of metadata, in swarms
     Registers,
+    /// Direct clients of ledgers, whose single requests fail; in some swarms only
+    Ledgers,
     /// Subscriptions that begin during the run
     Join,
     /// Writers of a stream over gRPC
@@ -65,11 +67,12 @@ pub enum Workload {
 }
 
 impl Workload {
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::Messages,
         Self::Rewind,
         Self::Damage,
         Self::Registers,
+        Self::Ledgers,
         Self::Join,
         Self::Streams,
         Self::Keys,

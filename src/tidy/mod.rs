@@ -283,15 +283,17 @@ fn planted_bugs_match_the_sources() {
         name: String,
         edits: Vec<Edit>,
     }
-    #[derive(serde::Deserialize)]
+    #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, serde::Deserialize)]
     struct Edit {
         file: String,
         find: String,
+        replace: String,
     }
 
     let mut tables = Vec::new();
     files(&root().join("sim-tests/planted"), "toml", &mut tables);
     let mut names = BTreeSet::new();
+    let mut planted = BTreeSet::new();
     let mut wrong = Vec::new();
     for table in tables {
         let rows: Rows = toml::from_str(&fs::read_to_string(&table).unwrap()).unwrap();
@@ -299,7 +301,10 @@ fn planted_bugs_match_the_sources() {
             if edits.is_empty() {
                 wrong.push(format!("{name} edits nothing"));
             }
-            for Edit { file, find } in edits {
+            if !planted.insert(BTreeSet::from_iter(edits.clone())) {
+                wrong.push(format!("{name} has the edits of another bug"));
+            }
+            for Edit { file, find, .. } in edits {
                 let text = fs::read_to_string(root().join(&file)).unwrap_or_default();
                 let found = text.matches(&find).count();
                 if found != 1 {

@@ -515,7 +515,10 @@ impl JournalWriter {
                     );
                     info.fence = FenceState::Durable;
                 }
-                _ => {}
+                JournalItem::Ledger(item) => {
+                    invariant!(item.ledger.info().deleted, "a ledger outlives its tombstone");
+                }
+                JournalItem::Stop(_) => {}
             }
         }
         let wake_checkpointer = cache.set_synced(self.number, end);

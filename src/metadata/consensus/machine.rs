@@ -290,7 +290,12 @@ impl Machine {
     }
 
     pub(super) fn others(&self) -> Vec<MemberId> {
-        self.log.membership().members().into_iter().filter(|member| *member != self.id).collect()
+        let Membership { voters, outgoing, learners, .. } = self.log.membership();
+        let members = voters.iter().chain(outgoing).chain(learners).copied();
+        let mut others: Vec<_> = members.filter(|member| *member != self.id).collect();
+        others.sort_unstable();
+        others.dedup();
+        others
     }
 
     pub(super) fn leading(&mut self) -> Option<&mut Leading> {

@@ -67,10 +67,9 @@ impl Membership {
 
     /// Returns the highest index that a quorum has, given the index of each member.
     pub fn quorum_index(&self, has: impl Fn(MemberId) -> Index) -> Index {
-        let candidates: BTreeSet<Index> =
-            self.voters.iter().chain(&self.outgoing).map(|member| has(*member)).collect();
+        let candidates = self.voters.iter().chain(&self.outgoing).map(|member| has(*member));
         let reached = |index: &Index| self.is_quorum(|member| has(member) >= *index);
-        candidates.into_iter().rev().find(reached).unwrap_or(0)
+        candidates.filter(reached).max().unwrap_or(0)
     }
 
     /// Returns the membership that ends the change under way.

@@ -1,6 +1,7 @@
 //! Linearizable reads without a clock. A read sees the commit index of the moment it was requested,
 //! once a quorum has confirmed afterwards (in a *round*) that this member still leads.
 
+use super::machine::Part;
 use super::{Effect, Index, Machine, Refusal, Ticket};
 use crate::reached;
 
@@ -68,8 +69,8 @@ impl Machine {
     /// Answers the reads of the running round if a quorum has confirmed it.
     pub(super) fn confirm_reads(&mut self) {
         let id = self.id;
-        let membership = self.log.membership().clone();
-        let Some(leading) = self.leading() else { return };
+        let membership = self.log.membership();
+        let Part::Leader(leading) = &mut self.part else { return };
         if leading.reads.running.is_empty() {
             return;
         }

@@ -38,6 +38,9 @@ impl Driver {
             }
             self.config.observer.tell(|observer| {
                 observer.changed(self.config.id, entry.index, &visible.store, &events[earlier..]);
+                if let Some(command) = commands.last() {
+                    observer.answers(entry.index, command, &result);
+                }
             });
             self.results.insert(entry.index, result);
         }

@@ -233,7 +233,10 @@ impl Driver {
     /// Passes one event to the machine and updates the timers with its effects.
     pub(super) fn step(&mut self, event: Event, effects: &mut Vec<Effect>) {
         let now = self.runtime.clock.now();
-        for effect in self.machine.step(event) {
+        self.config.observer.tell(|observer| observer.handles(&self.machine, &event));
+        let decided = self.machine.step(event);
+        self.config.observer.tell(|observer| observer.decided(&self.machine, &decided));
+        for effect in decided {
             match &effect {
                 Effect::RestartElectionTimer => self.timers.note(&effect, now, self.draws.next()),
                 Effect::StartLeaderTimers => {

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use crate::metadata::WatchEvent;
 use crate::metadata::consensus::{
-    Entry, HardState, Index, Machine, MemberId, Message, SnapshotMark, Write,
+    Effect, Entry, Event, HardState, Index, Machine, MemberId, Message, SnapshotMark, Write,
 };
-use crate::metadata::store::Store;
+use crate::metadata::store::{Command, Done, Store};
+use crate::metadata::{MetadataError, WatchEvent};
 
 /// Receives every state transition of a member, in order. Called by the member's own task, so it
 /// must not block.
@@ -36,6 +36,12 @@ pub trait MemberObserver: Send + Sync {
         _entries: &[Entry],
     ) {
     }
+    /// The member's machine is about to handle an event.
+    fn handles(&self, _machine: &Machine, _event: &Event) {}
+    /// The machine has handled that event, with these effects.
+    fn decided(&self, _machine: &Machine, _effects: &[Effect]) {}
+    /// The last command of the entry at `index` had this result.
+    fn answers(&self, _index: Index, _command: &Command, _result: &Result<Done, MetadataError>) {}
     /// The member sends a message.
     fn says(&self, _member: MemberId, _to: MemberId, _message: &Message) {}
 }

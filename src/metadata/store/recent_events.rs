@@ -35,7 +35,7 @@ impl RecentEvents {
         for event in events {
             let newest = self.events.back().map_or(self.covered_from, WatchEvent::revision);
             invariant!(
-                event.revision() > newest,
+                event.revision().0 == newest.0 + 1,
                 "revision {:?} is dispatched behind {newest:?}",
                 event.revision()
             );

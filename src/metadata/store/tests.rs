@@ -110,8 +110,8 @@ fn limits_are_refusals() {
 #[tokio::test]
 async fn a_watch_begins_with_the_state_and_misses_nothing() {
     let mut store = Store::new();
-    let mut watches = Watches::new();
     store.apply(&put("/b/1", "x", Expect::Any, None)).result.unwrap();
+    let mut watches = Watches::behind(store.revision());
     let mut watch = watches.open("/b/", &store).unwrap();
     let events = store.apply(&put("/b/2", "y", Expect::Any, None)).events;
     watches.dispatch(&events);

@@ -22,8 +22,11 @@ mod full_replication;
 mod key_ranges;
 mod keys;
 mod leader_completeness;
+mod ledger_clients;
+mod ledger_rules;
 mod linearizable_registers;
 mod log_matching;
+mod member_rules;
 mod no_acknowledged_loss;
 mod no_ghost;
 mod no_phantom;
@@ -35,6 +38,7 @@ mod order;
 mod permitted;
 mod poison;
 mod protocol;
+mod record_rules;
 mod redeliveries;
 mod replicas;
 mod revisions;
@@ -127,6 +131,7 @@ pub const METADATA_CHECKERS: &[HistoryChecker] = &[
         linearizable_registers::linearizable_registers,
     ),
     HistoryChecker::new("revisions", "P2", revisions::revisions),
+    HistoryChecker::new("same_answer", "P3", member_rules::same_answer),
     HistoryChecker::new("watches_miss_nothing", "P4", watches_miss_nothing::watches_miss_nothing),
 ];
 
@@ -143,7 +148,14 @@ pub const CONSENSUS_CHECKERS: &[HistoryChecker] = &[
 pub const PROMISE_CHECKERS: &[HistoryChecker] = &[
     HistoryChecker::new("stored_by_quorum", "P1", stored_by_quorum::stored_by_quorum),
     HistoryChecker::new("bookie_answers", "P7", bookie_answers::bookie_answers),
+    HistoryChecker::new("ledger_rules", "P1", ledger_rules::ledger_rules),
+    HistoryChecker::new("record_rules", "P2", record_rules::record_rules),
+    HistoryChecker::new("rules_of_raft", "P2", member_rules::rules_of_raft),
 ];
+
+/// Checkers of what direct clients of ledgers observed.
+pub const LEDGER_CHECKERS: &[HistoryChecker] =
+    &[HistoryChecker::new("ledger_clients_agree", "P2", ledger_clients::ledger_clients_agree)];
 
 /// Checkers of a stream.
 pub const STREAM_CHECKERS: &[HistoryChecker] =

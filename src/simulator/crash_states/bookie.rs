@@ -260,6 +260,15 @@ async fn lives(subject: BookieSubject, node: SimNode, record: Record<Fact>) -> W
     // More than a group: the second one is written ahead while the first is synced.
     life.add(&[(6, 1, 8200), (6, 3, 1500)]).await?;
     life.add(&[(6, 2, 2000), (5, 1, 5)]).await?;
+    // The settled entries fill entry logs of their own.
+    let before = node.files();
+    life.bury(5).await;
+    let after = node.files();
+    let mut removed = before.iter().filter(|(path, _)| after.iter().all(|(left, _)| left != path));
+    if !removed.any(|(path, _)| path.extension().is_some_and(|end| end == "entries")) {
+        return Err("no entry log was removed".to_owned());
+    }
+    life.add(&[(6, 1, 5)]).await?;
     life.bookie.stop().await;
     let next = life.next.clone();
     drop(life);

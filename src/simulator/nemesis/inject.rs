@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use super::planned_crash::CrashKind;
 use super::{Heal, Nemesis, PAUSE_MAX};
+use crate::bookie::{BookieConfig, inspect};
+use crate::reached;
 use crate::runtime::sim::{ClockFace, LinkSettings, SimNode};
 use crate::simulator::clock_fault::{ClockError, ClockFault};
 use crate::simulator::cluster::Cluster;
@@ -16,6 +18,8 @@ const WALL_STEPS: [i64; 6] =
 
 /// Rate errors of a clock, parts per million.
 const DRIFTS: [i64; 6] = [100, -100, 20_000, -20_000, 200_000, -200_000];
+/// Journal files get more flipped bits by this factor, because most hit padding.
+const PADDING_FACTOR: usize = 8;
 
 impl Nemesis {
     pub(super) fn inject(&mut self, kind: FaultKind, cluster: &mut Cluster) {
@@ -152,11 +156,15 @@ impl Nemesis {
         }
     }
 
-    /// Flips bits in entry logs of the one bookie whose copies may be lost.
+    /// Flips bits in entry logs and kept journal files of the one bookie whose copies may be lost.
     fn bit_rot(&mut self, cluster: &Cluster) {
         let Some(node) = self.rot_victim.and_then(|number| cluster.bookie(number)) else { return };
         let count = 1 + self.below(3) as usize;
         node.rot(is_entry_log, count);
+        if node.serving().is_some() {
+            let (machine, config) = (node.machine.clone(), node.bookie_config().clone());
+            node.machine.spawn("bit rot", rot_kept_files(machine, config, count * PADDING_FACTOR));
+        }
     }
 
     /// Empties the disk of the one bookie whose copies may be lost. Happens once per run: an
@@ -170,9 +178,7 @@ impl Nemesis {
         if cluster.nodes[index].roles.metadata || self.has_lost_disk {
             return;
         }
-        let machine = cluster.nodes[index].machine.clone();
-        machine.crash();
-        if machine.wipe_disk() {
+        if cluster.nodes[index].wipe() {
             self.has_lost_disk = true;
             self.keep_down(index, down, self.striking, cluster);
         }
@@ -219,6 +225,28 @@ impl Nemesis {
             }
         }
     }
+}
+
+/// Flips bits in the kept journal files that no start replays: damage there would keep the bookie down.
+async fn rot_kept_files(machine: SimNode, config: BookieConfig, count: usize) -> Option<()> {
+    let disk = machine.runtime().disk;
+    let checkpoint = inspect::checkpoint(&disk, &config.ledger_directory).await.ok()??.ok()?;
+    let mut kept = Vec::new();
+    for ((folder, mark), journal) in
+        config.journal_directories().iter().zip(&checkpoint.marks).zip(1..)
+    {
+        let is_kept =
+            |id| checkpoint.kept_files.iter().any(|file| (file.0, file.1) == (journal, id));
+        let mut files = inspect::journal_files(&disk, folder).await.ok()?;
+        files.retain(|file| file.id < mark.file && is_kept(file.id));
+        kept.extend(files.iter().map(|file| folder.join(&file.name)));
+    }
+    // A power loss must not bring back an older checkpoint.
+    disk.sync_directory(&config.ledger_directory).await.ok()?;
+    if !machine.rot(|path| kept.iter().any(|kept| kept == path), count).is_empty() {
+        reached!("nemesis: a kept journal file rotted");
+    }
+    Some(())
 }
 
 fn is_entry_log(path: &Path) -> bool {

@@ -2,7 +2,7 @@
 //! and effect of a strike depend only on the seed and the strike's number, so leaving one out does
 //! not change the others. Every fault is recorded on the decision tape.
 //!
-//! Faults stay within the promises: bit rot (in entry logs) and disk loss hit one chosen bookie
+//! Faults stay within the promises: bit rot (in stored entries) and disk loss hit one chosen bookie
 //! only, and none where the ack quorum is one, because there may be no other copy to read.
 
 mod inject;

@@ -4,6 +4,7 @@
 use super::Nemesis;
 use crate::broker::{Broker, Topic};
 use crate::reached;
+use crate::runtime::Shutdown;
 use crate::simulator::cluster::Cluster;
 
 impl Nemesis {
@@ -26,7 +27,22 @@ impl Nemesis {
             return;
         }
         let topic = topics[which % topics.len()].clone();
-        node.machine.spawn("operator", ask(broker, topic, what == 1));
+        let asked = Shutdown::new();
+        // Clients that were redirected make all brokers claim the bundle at once.
+        for rival in brokers.iter().filter(|_| what == 3) {
+            let Some(broker) = rival.serving().and_then(|node| node.broker().cloned()) else {
+                continue;
+            };
+            let (name, asked) = (topic.name().clone(), asked.signal());
+            rival.machine.spawn("redirected client", async move {
+                asked.triggered().await;
+                broker.locate(&name, true).await.is_ok()
+            });
+        }
+        node.machine.spawn("operator", async move {
+            ask(broker, topic, what == 1).await;
+            asked.trigger();
+        });
     }
 }
 

@@ -91,9 +91,7 @@ impl Nemesis {
             self.replacement = Some(replacement);
             return;
         }
-        let machine = cluster.nodes[node].machine.clone();
-        machine.crash();
-        machine.wipe_disk();
+        cluster.nodes[node].wipe();
         cluster.nodes[node].become_member(replacement.id);
         let address = cluster.nodes[node].rpc_address();
         replacement.is_done = self.command(cluster, replacement.id, Some(address));

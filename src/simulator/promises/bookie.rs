@@ -4,9 +4,10 @@ use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use tokio::sync::oneshot;
 
-use crate::bookie::Bookie;
+use crate::bookie::{Bookie, LedgerDirectory, LedgerPresence};
 use crate::domain::{
     AddAnswer, AddBatch, AddError, AddSink, BookieId, CreatorToken, Entry, EntryId, LedgerId,
     ReadError, ReadRequest,
@@ -57,7 +58,7 @@ const NEWEST: i64 = 300;
 const SKIPPED: i64 = 200;
 
 /// Requests and promises concerning one ledger.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Ledger {
     sent: BTreeMap<EntryId, Entry>,
     added: BTreeSet<EntryId>,
@@ -68,8 +69,10 @@ struct Ledger {
 }
 
 /// The promises of a bookie that must hold after a power loss.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct BookiePromises {
+    /// True if the bookie may answer *corrupt* and *unknown*.
+    pub(super) is_damaged: bool,
     id: Option<BookieId>,
     creators: BTreeMap<LedgerId, CreatorToken>,
     ledgers: BTreeMap<LedgerId, Ledger>,
@@ -93,6 +96,21 @@ impl AddSink for Answer {
     }
 }
 
+/// A list of ledgers from which none is ever deleted.
+pub(super) struct AllExist;
+
+#[async_trait]
+impl LedgerDirectory for AllExist {
+    async fn presence(&self, _ledger: LedgerId, _bookie: BookieId) -> LedgerPresence {
+        LedgerPresence::Exists
+    }
+}
+
+/// Returns the entry that [`add_one`] adds.
+pub(super) fn probe(ledger: LedgerId, entry: EntryId) -> Entry {
+    Entry::seal(ledger, entry, EntryId::NONE, 0, "probe".into())
+}
+
 /// Adds a small entry and returns the answer, or `None` if none came.
 pub async fn add_one(
     bookie: &Bookie,
@@ -101,7 +119,7 @@ pub async fn add_one(
     entry: EntryId,
 ) -> Option<Result<(), AddError>> {
     let (done, answer) = oneshot::channel();
-    let entries = vec![Entry::seal(ledger, entry, EntryId::NONE, 0, "probe".into())];
+    let entries = vec![probe(ledger, entry)];
     let batch = AddBatch { ledger, creator, recovery: false, entries };
     bookie.add(batch, Arc::new(Answer(Mutex::new(Some(done)))));
     answer.await.ok()
@@ -150,7 +168,7 @@ impl BookiePromises {
         }
         for (id, ledger) in &self.ledgers {
             if let Some(creator) = self.creators.get(id) {
-                compared += ledger.hold(*id, *creator, bookie).await?;
+                compared += ledger.hold(*id, *creator, bookie, self.is_damaged).await?;
             }
         }
         Ok(compared)
@@ -163,6 +181,7 @@ impl Ledger {
         id: LedgerId,
         creator: CreatorToken,
         bookie: &Bookie,
+        is_damaged: bool,
     ) -> Result<u64, String> {
         let end = self.sent.keys().last().map_or(EntryId::FIRST, |last| last.next());
         let mut entry = EntryId::FIRST;
@@ -192,11 +211,14 @@ impl Ledger {
                     entry = next.map_or(end.max(entry.next()), |(next, _)| *next);
                 }
                 Err(_) if self.is_gone => break,
+                Err(ReadError::Corrupt(_) | ReadError::Unknown(_)) if is_damaged => {
+                    entry = entry.next()
+                }
                 Err(error) => return Err(format!("entry {id}:{entry}: {error}")),
             }
         }
         if !self.is_gone {
-            self.hold_end(id, creator, bookie).await?;
+            self.hold_end(id, creator, bookie, is_damaged).await?;
         }
         Ok(self.sent.len() as u64 + 2)
     }
@@ -206,8 +228,12 @@ impl Ledger {
         id: LedgerId,
         creator: CreatorToken,
         bookie: &Bookie,
+        is_damaged: bool,
     ) -> Result<(), String> {
         let end = bookie.last_add_confirmed(id, creator, false).await;
+        if is_damaged && matches!(end, Err(ReadError::Unknown(_))) {
+            return Ok(());
+        }
         let end = end.map_err(|error| format!("the end of ledger {id} cannot be read: {error}"))?;
         if self.fenced && !end.fenced {
             return Err(format!("ledger {id} lost its fence"));

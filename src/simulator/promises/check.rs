@@ -1,17 +1,15 @@
 //! Starts the storage of nodes from what power losses could have left.
 
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
-
-use super::bookie::BookiePromises;
+use super::bookie::{AllExist, BookiePromises};
+use super::damage::damage_is_noticed;
 use super::member::{LogState, MemberPromises};
 use super::{Moment, NodeFact, NodePromises};
-use crate::bookie::{Bookie, BookieConfig, LedgerDirectory, LedgerPresence};
-use crate::domain::{BookieId, LedgerId};
+use crate::bookie::{Bookie, BookieConfig};
 use crate::metadata::consensus::{Entry, Machine, MemberId, Membership, SnapshotMark};
 use crate::metadata::{MemberObserver, Observer, ReplicatedConfig, ReplicatedMetadata};
 use crate::node::NodeConfig;
@@ -55,10 +53,23 @@ impl Node {
         match fact {
             NodeFact::Starts(config) => self.config = Some(NodeConfig::clone(config)),
             NodeFact::Rotted => self.has_rotted = true,
+            NodeFact::Wiped => *self = Self::default(),
             NodeFact::Bookie(fact) => self.bookie.take(fact),
             NodeFact::Member(fact) => self.member.take(fact),
-            NodeFact::Committed(_) | NodeFact::Recorded(_) => {}
+            NodeFact::Committed(_) | NodeFact::Recorded(_) | NodeFact::Changed(_) => {}
         }
+    }
+
+    /// Returns the configuration of the node's bookie, without periodic work.
+    fn bookie_config(&self) -> Option<BookieConfig> {
+        let config = self.config.as_ref().filter(|config| config.roles().bookie)?;
+        Some(BookieConfig {
+            formats: config.formats.unwrap_or_default(),
+            garbage_interval: Duration::from_secs(1000),
+            checkpoint_interval: Duration::from_secs(1000),
+            scrub_bytes_per_second: 0,
+            ..config.bookie.clone()
+        })
     }
 
     /// Starts everything that stores data. Returns the number of promises checked, or a description
@@ -69,27 +80,12 @@ impl Node {
         if config.roles().metadata {
             compared += self.member.hold(&Box::pin(restore(runtime, config)).await?)?;
         }
-        if config.roles().bookie {
-            let config = BookieConfig {
-                formats: config.formats.unwrap_or_default(),
-                garbage_interval: Duration::from_secs(1000),
-                scrub_bytes_per_second: 0,
-                ..config.bookie.clone()
-            };
+        if let Some(config) = self.bookie_config() {
             let started = Bookie::start(runtime.clone(), config, Arc::new(AllExist)).await;
             let bookie = started.map_err(|error| format!("the bookie does not start: {error}"))?;
             compared += self.bookie.hold(&bookie).await?;
         }
         Ok(compared)
-    }
-}
-
-struct AllExist;
-
-#[async_trait]
-impl LedgerDirectory for AllExist {
-    async fn presence(&self, _ledger: LedgerId, _bookie: BookieId) -> LedgerPresence {
-        LedgerPresence::Exists
     }
 }
 
@@ -127,22 +123,31 @@ async fn restore(runtime: &Runtime, config: &NodeConfig) -> Result<LogState, Str
 }
 
 /// Returns the examined outcomes of a power loss: everything unsynced lost, and one mixture.
-fn states(point: &CrashPoint, seed: u64) -> [CrashState; 2] {
+fn states(point: &CrashPoint, seed: u64) -> BTreeSet<CrashState> {
     let outcomes = point.unsynced().iter().enumerate();
     let mixed = outcomes.map(|(number, one)| {
         let drawn = mix(seed ^ mix(number as u64 + 1));
         (drawn % one.fates.len() as u64) as usize
     });
-    [vec![1; point.unsynced().len()], mixed.collect()]
+    [vec![1; point.unsynced().len()], mixed.collect()].into()
 }
 
 async fn every_moment(world: World, promises: &NodePromises, finding: &Mutex<Finding>) {
     let (facts, moments) = {
         let mut written = promises.0.lock();
-        (std::mem::take(&mut written.facts), std::mem::take(&mut written.moments))
+        let mut moments = std::mem::take(&mut written.moments);
+        moments.extend(std::mem::take(&mut written.syncs).into_values());
+        moments.sort_by_key(|moment| moment.facts);
+        (std::mem::take(&mut written.facts), moments)
+    };
+    let count = |promise, held: Result<u64, String>| match held {
+        Ok(compared) => finding.lock().compared += compared,
+        Err(detail) => finding.lock().broken_promise(promise, detail),
     };
     let mut nodes: BTreeMap<u32, Node> = BTreeMap::new();
     let mut taken = 0;
+    // The first bookie from this moment on is damaged, too.
+    let mut damage_from = Some(moments.len() * 2 / 3);
     for (number, moment) in moments.iter().enumerate() {
         for (node, fact) in &facts[taken..moment.facts] {
             nodes.entry(*node).or_default().take(fact);
@@ -150,10 +155,12 @@ async fn every_moment(world: World, promises: &NodePromises, finding: &Mutex<Fin
         taken = moment.facts;
         let Some(node) = nodes.get(&moment.node).filter(|node| !node.has_rotted) else { continue };
         let held = hold_after(&world, number, node, moment).await;
-        let mut finding = finding.lock();
-        match held {
-            Ok(compared) => finding.compared += compared,
-            Err(detail) => finding.broken(detail),
+        count("P1", held);
+        if let Some(config) = node.bookie_config()
+            && damage_from.take_if(|from| *from <= number).is_some()
+        {
+            let noticed = damage_is_noticed(&world, &moment.point, config, node.bookie.clone());
+            count("P7", Box::pin(noticed).await);
         }
     }
 }

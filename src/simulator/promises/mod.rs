@@ -1,11 +1,13 @@
-//! The promises that the nodes of a run give about their own disks. At some of them the disk is
-//! copied, and after the run the node's storage is started from what a power loss at that moment
-//! could have left. Everything promised until then must be there: copies on other nodes, which hide
-//! a loss during the run, do not count.
+//! The promises that the nodes of a run give about their own disks. At some of them, and at some syncs,
+//! the disk is copied, and after the run the node's storage is started from what a power loss at that
+//! moment could have left. Everything promised until then must be there: copies on other nodes, which
+//! hide a loss during the run, do not count.
 
 pub mod bookie;
 mod check;
+mod damage;
 pub mod member;
+mod sample;
 
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -18,9 +20,10 @@ use crate::domain::ReadError;
 use crate::ledger::{Confirmation, LedgerRecord, WriterObserver};
 use crate::metadata::{Observer, WatchEvent};
 use crate::node::NodeConfig;
-use crate::runtime::sim::{CrashPoint, SimNode, World};
+use crate::runtime::sim::{CrashEvent, CrashPoint, SimNode, World};
 use bookie::BookieFact;
 use member::MemberFact;
+use sample::Sample;
 
 /// Moments per run: more find more, but each costs several starts.
 const MOMENTS_MAX: usize = 10;
@@ -37,12 +40,16 @@ pub enum NodeFact {
     Starts(Box<NodeConfig>),
     /// Bits of the disk were flipped: no promise holds any more.
     Rotted,
+    /// The disk was emptied.
+    Wiped,
     Bookie(BookieFact),
     Member(MemberFact),
     /// A writer committed entries.
     Committed(Confirmation),
     /// The record of a ledger changed in metadata.
     Recorded(LedgerRecord),
+    /// Any other change of metadata.
+    Changed(WatchEvent),
 }
 
 /// A node's disk after a number of facts.
@@ -59,6 +66,8 @@ struct Written {
     facts: Vec<(u32, NodeFact)>,
     moments: Vec<Moment>,
     rare_moments: usize,
+    /// Moments in the middle of work on files.
+    syncs: Sample<Moment>,
     /// Index of the last change of metadata.
     recorded: u64,
     /// Time of the next moment; `None` before the first fault.
@@ -106,6 +115,18 @@ impl NodePromises {
     /// Lets disks be copied from now on.
     pub fn begin(&self, now: Duration) {
         self.0.lock().next_at = Some(now);
+    }
+
+    /// Lets the disk of a node be copied at the beginning of its syncs.
+    pub fn watch_syncs(&self, machine: &SimNode, seed: u64) {
+        let (promises, node) = (self.clone(), machine.id());
+        machine.choose_crash_points(move |event, kind, point| {
+            if event == CrashEvent::SyncBegun {
+                let mut written = promises.0.lock();
+                let facts = written.facts.len();
+                written.syncs.offer(seed, kind, || Moment { point: point(), facts, node });
+            }
+        });
     }
 
     /// Records something that a node did.
@@ -209,7 +230,7 @@ impl NodeWitness {
         WriterObserver::new(move |confirmation| witness.saw(NodeFact::Committed(confirmation)))
     }
 
-    /// Records the ledgers among changes of metadata. `index` numbers the changes of all members;
+    /// Records changes of metadata. `index` numbers the changes of all members;
     /// only the first member to make one is recorded.
     pub fn recorded(&self, index: u64, events: &[WatchEvent]) {
         let mut written = self.promises.0.lock();
@@ -223,6 +244,8 @@ impl NodeWitness {
                 && let Ok(record) = LedgerRecord::decode(&value.value)
             {
                 written.facts.push((self.node.id(), NodeFact::Recorded(record)));
+            } else {
+                written.facts.push((self.node.id(), NodeFact::Changed(event.clone())));
             }
         }
     }

@@ -7,6 +7,7 @@ mod drain;
 mod features;
 mod guests;
 mod join;
+mod ledgers;
 mod publish;
 mod registers;
 mod rewind;
@@ -14,6 +15,7 @@ mod session;
 mod streams;
 mod tables;
 mod transfers;
+mod unreliable_bookies;
 
 pub use consume::{ConsumerRole, consume, receive_unacknowledged};
 pub use damage::damage;
@@ -23,6 +25,7 @@ pub use features::{
 };
 pub use guests::{TOKEN_KEY, access_for_guests, change_permission, revoke_tokens, visit};
 pub use join::{JOINERS, join};
+pub use ledgers::use_ledgers;
 pub use publish::{check_writable, publish};
 pub use registers::{read_registers, use_registers, watch_registers};
 pub use rewind::rewind;

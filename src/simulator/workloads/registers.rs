@@ -1,10 +1,11 @@
-//! Direct clients of metadata: reads, compare-and-set and watches on a few registers, and numbers
-//! of a counter.
+//! Direct clients of metadata: reads, compare-and-set and watches on a few registers, numbers of a
+//! counter, and sessions that expire.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 
 use super::WorkloadContext;
 use crate::metadata::{
@@ -22,6 +23,9 @@ use crate::simulator::recorded_event::RecordedEvent;
 const REGISTERS: u64 = 3;
 const PREFIX: &str = "/simulator/registers/";
 const COUNTER: &str = "/simulator/numbers";
+const LEASES: &str = "/simulator/leases/";
+/// Sessions that a client opens at once.
+const SESSIONS: usize = 3;
 /// Pause before a client without a response tries again.
 const PAUSE: Duration = Duration::from_millis(300);
 
@@ -58,6 +62,8 @@ pub async fn use_registers(context: WorkloadContext, number: u64) {
         call += 1;
         if !is_made(call - 1) {
             // A skipped call takes no time of its own, but its pause remains.
+        } else if random.chance(0.01) {
+            join_all((0..SESSIONS).map(|_| abandon_session(&metadata))).await;
         } else if random.chance(0.1) {
             draw_number(&context, &metadata).await;
         } else {
@@ -77,7 +83,7 @@ pub async fn use_registers(context: WorkloadContext, number: u64) {
             }
         }
         let pause = Duration::from_millis(5 + random.below(150));
-        context.runtime.clock.sleep(pause).await;
+        context.runtime.clock.sleep(pause.max(context.plan.lull_left(context.clock.now()))).await;
     }
 }
 
@@ -163,6 +169,13 @@ fn condition(expect: RegisterExpect) -> Expect {
         RegisterExpect::Absent => Expect::Absent,
         RegisterExpect::Version(version) => Expect::Version(Revision(version)),
     }
+}
+
+/// Opens a short session with one key and lets it expire.
+async fn abandon_session(metadata: &Metadata) -> Option<Revision> {
+    let session = metadata.open_session(Duration::from_secs(1)).await.ok()?;
+    let key = format!("{LEASES}{}", session.0);
+    metadata.put(&key, Bytes::new(), Expect::Absent, Some(session)).await.ok()
 }
 
 async fn draw_number(context: &WorkloadContext, metadata: &Metadata) {

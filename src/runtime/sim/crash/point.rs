@@ -119,8 +119,10 @@ pub enum CrashEvent {
     Asked,
 }
 
-/// Receives crash points. Called during an operation, so it must not use the node.
-pub(in crate::runtime::sim) type CrashWatch = Arc<dyn Fn(CrashPoint) + Send + Sync>;
+/// Receives the event and the kind of each crash point, and a function that copies the disk. Called
+/// during an operation, so it must not use the node.
+pub(in crate::runtime::sim) type CrashWatch =
+    Arc<dyn Fn(CrashEvent, u64, &dyn Fn() -> CrashPoint) + Send + Sync>;
 
 /// A moment at which the power may fail.
 pub struct CrashPoint {

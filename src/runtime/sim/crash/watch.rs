@@ -18,7 +18,8 @@ impl NodeState {
         path: &Path,
     ) {
         let Some(watch) = self.crash_watch.lock().clone() else { return };
-        watch(self.moment(shared, event, path));
+        let kind = self.disk.lock().kind_of_sync(path);
+        watch(event, kind, &|| self.moment(shared, event, path));
     }
 
     fn moment(&self, shared: &Shared, event: CrashEvent, path: &Path) -> CrashPoint {
@@ -33,7 +34,16 @@ impl SimNode {
     /// Passes every future [`CrashPoint`] of the node to `takes`. It is called during an operation
     /// and must not use the node. The run is not changed otherwise.
     pub fn watch_crash_points(&self, takes: impl Fn(CrashPoint) + Send + Sync + 'static) {
-        *self.state.crash_watch.lock() = Some(Arc::new(takes));
+        self.choose_crash_points(move |_, _, point| takes(point()));
+    }
+
+    /// Offers every future [`CrashPoint`] to `chooses`, which pays for a copy of the disk only if it
+    /// wants one. The number is equal for points at the same step of the same work on files.
+    pub fn choose_crash_points(
+        &self,
+        chooses: impl Fn(CrashEvent, u64, &dyn Fn() -> CrashPoint) + Send + Sync + 'static,
+    ) {
+        *self.state.crash_watch.lock() = Some(Arc::new(chooses));
     }
 
     /// Stops reporting crash points.

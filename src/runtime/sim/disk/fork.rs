@@ -197,6 +197,19 @@ impl DiskContent {
 }
 
 impl DiskState {
+    /// Returns a hash of a path and of the unsynced names beside it, without the numbers in them.
+    pub(in crate::runtime::sim) fn kind_of_sync(&self, path: &Path) -> u64 {
+        let kind = |path: &Path| {
+            let bytes = path.as_os_str().as_encoded_bytes().iter();
+            let letters = bytes.filter(|byte| !byte.is_ascii_hexdigit());
+            letters.fold(0_u64, |hash, byte| hash.rotate_left(7) ^ u64::from(*byte))
+        };
+        let beside = self.names.unsynced_beside(path).fold(0_u64, |set, (name, named)| {
+            set | 1 << (mix(kind(name) ^ u64::from(named.is_some())) % 64)
+        });
+        kind(path) ^ mix(beside)
+    }
+
     /// Returns a snapshot of the disk.
     pub(in crate::runtime::sim) fn fork(&self) -> DiskFork {
         let fork = |inode: &Inode| ForkedInode {

@@ -103,6 +103,15 @@ impl Names {
         Self { current, durable, pending: Vec::new(), sequence: 0 }
     }
 
+    /// Returns the steps of the unsynced changes in the directory of `path`.
+    pub(super) fn unsynced_beside(
+        &self,
+        path: &Path,
+    ) -> impl Iterator<Item = &(PathBuf, Option<Named>)> {
+        let steps = self.pending.iter().flat_map(|change| &change.steps);
+        steps.filter(move |(name, _)| name.parent() == path.parent())
+    }
+
     /// Returns a snapshot.
     pub(super) fn fork(&self) -> NamesFork {
         let pending = self.pending.iter().map(|change| change.steps.clone()).collect();
