@@ -7,6 +7,7 @@ mod drain;
 mod features;
 mod guests;
 mod join;
+mod ledgers;
 mod publish;
 mod quiet_topics;
 mod registers;
@@ -15,6 +16,7 @@ mod session;
 mod streams;
 mod tables;
 mod transfers;
+mod unreliable_bookies;
 
 pub use consume::{ConsumerRole, consume, receive_unacknowledged};
 pub use damage::damage;
@@ -24,6 +26,7 @@ pub use features::{
 };
 pub use guests::{TOKEN_KEY, access_for_guests, change_permission, revoke_tokens, visit};
 pub use join::{JOINERS, join};
+pub use ledgers::use_ledgers;
 pub use publish::{check_writable, publish};
 pub use quiet_topics::{read_quiet_topic, visit_quiet_topic};
 pub use registers::{read_registers, use_registers, watch_registers};
