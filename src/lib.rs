@@ -10,7 +10,7 @@ compile_error!(
 pub mod access;
 /// Stores entries of ledgers it does not understand.
 pub mod bookie;
-/// Topics, cursors, subscriptions; stores messages in Pulsar's format, but knows no commands.
+/// Topics, cursors, subscriptions; stores messages as clients send them, but knows no commands.
 pub mod broker;
 /// The words a person types.
 pub mod cli;
@@ -24,6 +24,8 @@ pub mod domain;
 pub mod frontend;
 /// `invariant!`, `reached!` and `in_state!`: assertions and coverage marks.
 pub mod invariant;
+/// Kafka's frames, messages and record batches.
+pub mod kafka_protocol;
 /// Experiments on whole clusters: campaigns of simulated runs, benchmarks, faults injected into real processes.
 pub mod lab;
 /// The client that makes bookies into a log: writer, reader, recovery.

@@ -162,6 +162,12 @@ pub enum PublishError {
     /// client should retry.
     #[error("an earlier attempt to store the entry failed, or its outcome is unknown")]
     Repeated,
+    /// The batch neither continues nor repeats what its idempotent producer has stored. Not stored.
+    #[error("the batch does not continue the sequence of its producer")]
+    OutOfSequence {
+        /// True if a higher epoch of the producer has stored a batch.
+        is_fenced: bool,
+    },
     /// Storage gave no definite answer: the entry **may or may not** be stored.
     #[error("outcome unknown: {0}")]
     OutcomeUnknown(String),
@@ -174,6 +180,8 @@ pub struct PublishOutcome {
     pub highest_sequence_id: Option<u64>,
     /// The entry's sequence number, if it is committed.
     pub number: u64,
+    /// The index of its first message, if it is committed or the duplicate of a Kafka batch.
+    pub index: u64,
     /// The time at which the topic passed the entry to its log, if it has one.
     pub appended: Option<Instant>,
     /// The position of the committed entry, or the reason it was not stored.

@@ -10,11 +10,13 @@ mod distribution;
 mod entry_header;
 mod error;
 mod followed_records;
+pub mod kafka;
 pub mod managed_ledger;
 mod messages;
 mod meter;
 pub mod ownership;
 mod partitions;
+mod peer_call;
 mod policies;
 mod producer_state;
 mod quota;
@@ -39,7 +41,9 @@ pub use config::{BrokerConfig, OwnershipConfig};
 pub use distribution::ClassCounts;
 pub use entry_header::{EntryHeader, EntryHeaderError};
 pub use error::BrokerError;
-pub use managed_ledger::{ManagedLedgerError, NumberedError, NumberedLog, StoredEntry, StreamInfo};
+pub use managed_ledger::{
+    LogEnd, ManagedLedgerError, NumberedError, NumberedLog, StoredEntry, StreamInfo,
+};
 pub use messages::{
     AccessMode, AckError, AckRequest, AckTarget, AckType, AppendSession, AppendTerms, CloseReason,
     ConnectionInfo, ConsumerSink, Delivery, DispatchMode, InitialPosition, KeyRange, KeySharing,
@@ -47,10 +51,10 @@ pub use messages::{
     SeekTarget, SkipTo, SubscribeOptions, SubscriptionType, TransactionAck,
 };
 pub use ownership::{
-    BrokerAddresses, BrokerInstance, BrokerRecord, Bundle, ListenerUrls, LoadFigures, Lookup,
-    parse_listeners,
+    BrokerAddresses, BrokerInstance, BrokerRecord, Bundle, Leader, ListenerUrls, LoadFigures,
+    Lookup, parse_listeners,
 };
-pub use policies::{BacklogQuota, Policies, PolicyDefaults, PolicyLevel, PolicyStore};
+pub use policies::{BacklogQuota, Policies, PolicyDefaults, PolicyLevel, PolicyStore, Retention};
 pub use quota::{Limited, TenantFigures, TenantQuota, TenantUsage};
 pub use schema::{
     CompatibilityStrategy, Schema, SchemaRegistry, SchemaRules, SchemaType, StoredSchema,

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::error::BrokerError;
 use crate::domain::{Domain, NamespaceName, TopicName};
 use crate::metadata::{Expect, Metadata, MetadataError, Pages};
+use crate::runtime::Random;
 
 /// Partitions per topic.
 pub(super) const PARTITIONS_MAX: u32 = 10_000;
@@ -17,36 +18,47 @@ pub(super) const PARTITIONS_MAX: u32 = 10_000;
 const PREFIX: &str = "/partitioned/";
 
 /// The record, stored as JSON.
-#[derive(Serialize, Deserialize)]
-struct PartitionedRecord {
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) struct PartitionedRecord {
     /// Always 1.
     format: u32,
-    partitions: u32,
+    pub(super) partitions: u32,
+    /// A random number that tells the topic from earlier ones of its name; 0 in records of older versions.
+    #[serde(default)]
+    pub(super) incarnation: u64,
 }
 
 #[derive(Clone)]
 pub(super) struct Partitions {
     metadata: Metadata,
+    random: Random,
 }
 
 impl Partitions {
-    pub(super) const fn new(metadata: Metadata) -> Self {
-        Self { metadata }
+    pub(super) const fn new(metadata: Metadata, random: Random) -> Self {
+        Self { metadata, random }
     }
 
     /// Returns the number of partitions; `None` if the topic is not partitioned.
     pub(super) async fn count(&self, name: &TopicName) -> Result<Option<u32>, BrokerError> {
+        Ok(self.get(name).await?.map(|record| record.partitions))
+    }
+
+    pub(super) async fn get(
+        &self,
+        name: &TopicName,
+    ) -> Result<Option<PartitionedRecord>, BrokerError> {
         let Some(record) = self.metadata.get(&key(name)).await? else { return Ok(None) };
         let record: PartitionedRecord = serde_json::from_slice(&record.value)
             .map_err(|error| BrokerError::Metadata(format!("record of {name}: {error}")))?;
-        Ok(Some(record.partitions))
+        Ok(Some(record))
     }
 
-    /// Returns the partitioned topics of a namespace with their numbers of partitions.
-    pub(super) async fn list(
+    /// Returns the partitioned topics of a namespace.
+    pub(super) async fn records(
         &self,
         namespace: &NamespaceName,
-    ) -> Result<BTreeMap<TopicName, u32>, BrokerError> {
+    ) -> Result<BTreeMap<TopicName, PartitionedRecord>, BrokerError> {
         let mut found = BTreeMap::new();
         for domain in Domain::ALL {
             let prefix = format!("{PREFIX}{}://{namespace}/", domain.as_str());
@@ -55,7 +67,7 @@ impl Partitions {
                 found.extend(page.iter().filter_map(|(key, record)| {
                     let name = TopicName::parse(key.strip_prefix(PREFIX)?).ok()?;
                     let record: PartitionedRecord = serde_json::from_slice(&record.value).ok()?;
-                    Some((name, record.partitions))
+                    Some((name, record))
                 }));
             }
         }
@@ -68,7 +80,7 @@ impl Partitions {
         name: &TopicName,
         partitions: u32,
     ) -> Result<(), BrokerError> {
-        let record = PartitionedRecord { format: 1, partitions };
+        let record = PartitionedRecord { format: 1, partitions, incarnation: self.random.next() };
         let value = serde_json::to_vec(&record)
             .map_err(|error| BrokerError::Metadata(format!("record of {name}: {error}")))?;
         match self.metadata.put(&key(name), Bytes::from(value), Expect::Absent, None).await {
@@ -90,10 +102,8 @@ impl Partitions {
         let changed =
             || BrokerError::NotReady(format!("the partitions of {name} are being changed"));
         let found = self.metadata.get(&key(name)).await?.ok_or_else(changed)?;
-        if self.count(name).await? != Some(before) {
-            return Err(changed());
-        }
-        let record = PartitionedRecord { format: 1, partitions };
+        let record = self.get(name).await?.filter(|record| record.partitions == before);
+        let record = PartitionedRecord { partitions, ..record.ok_or_else(changed)? };
         let value = serde_json::to_vec(&record)
             .map_err(|error| BrokerError::Metadata(format!("record of {name}: {error}")))?;
         let expect = Expect::Version(found.version);

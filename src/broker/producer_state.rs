@@ -4,9 +4,6 @@
 //! A producer is known by its name, and its numbers grow; gaps are allowed. An entry is a duplicate
 //! only if its messages are *stored*. A repeated entry whose first attempt has no outcome yet waits in
 //! the queue behind it, so that the outcome is known when it is answered.
-//!
-//! Kafka's idempotent producers can use the same table, snapshot and replay, with their ids as names.
-//! Their epochs and their rule against gaps belong in [`ProducerStates::judge`].
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

@@ -84,8 +84,8 @@ impl Broker {
             runtime: runtime.clone(),
             schemas: SchemaRegistry::new(runtime.clone(), Arc::clone(&metadata)),
             topic_lists: Arc::new(TopicLists::new(runtime.clone(), Arc::clone(&metadata))),
+            partitions: Partitions::new(Arc::clone(&metadata), runtime.random.fork("incarnations")),
             ownership: Ownership::new(runtime, Arc::clone(&metadata), ownership, topics),
-            partitions: Partitions::new(Arc::clone(&metadata)),
             policies,
             tenant_records: tenant_records(Arc::clone(&quotas)),
             quotas,
@@ -502,7 +502,8 @@ impl Broker {
         &self,
         namespace: &NamespaceName,
     ) -> Result<BTreeMap<TopicName, u32>, BrokerError> {
-        self.partitions.list(namespace).await
+        let records = self.partitions.records(namespace).await?.into_iter();
+        Ok(records.map(|(name, record)| (name, record.partitions)).collect())
     }
 
     /// Returns a view of the topics of a namespace that reports every change.

@@ -107,6 +107,11 @@ impl TopicRegistry {
         state.acquired.contains_key(bundle) && !state.stopping
     }
 
+    /// Returns the epoch under which this broker has acquired a bundle.
+    pub(super) fn epoch(&self, bundle: &Bundle) -> Option<u64> {
+        self.lock().acquired.get(bundle).copied()
+    }
+
     /// Closes every topic of a released bundle, including those still being loaded.
     pub(super) async fn close(&self, bundle: &Bundle) {
         loop {

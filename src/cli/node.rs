@@ -181,6 +181,9 @@ async fn serve(config: NodeConfig, secured: Option<Secured>) -> u8 {
     if let Some(address) = node.grpc_address() {
         print_line(&format!("grpc     {address}"));
     }
+    if let Some(address) = node.kafka_address() {
+        print_line(&format!("kafka    {address}"));
+    }
     if let Some(Secured { authority, token }) = secured {
         let (authority, token) = (authority.display(), token.display());
         print_line(&format!(

@@ -350,6 +350,7 @@ fn request_id(command: &Command) -> Option<u64> {
         Command::EndTxnResponse(answer) => Some(answer.request_id),
         Command::EndTxnOnPartitionResponse(answer) => Some(answer.request_id),
         Command::EndTxnOnSubscriptionResponse(answer) => Some(answer.request_id),
+        Command::PeerCall(answer) => Some(answer.request_id),
         Command::AckResponse(answer) => answer.request_id,
         _ => None,
     }

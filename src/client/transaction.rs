@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
 use super::connection::refused;
@@ -194,6 +195,19 @@ impl Peers for BrokerPeers {
                 error => TransactionError::NotReady(error.to_string()),
             })
         })
+    }
+
+    fn call(&self, address: String, body: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
+        self.is_used.store(true, Ordering::Relaxed);
+        let client = self.client.clone();
+        let calling = async move {
+            let call = |request_id| Command::PeerCall(proto::CommandPeerCall { request_id, body });
+            match client.broker_connection(&address).await?.request("a peer", call).await? {
+                Command::PeerCall(answer) => Ok(answer.body),
+                other => Err(unexpected(&other)),
+            }
+        };
+        Box::pin(async move { calling.await.map_err(|error| error.to_string()) })
     }
 
     fn rest(&self) -> BoxFuture<'static, ()> {

@@ -31,6 +31,9 @@ pub struct EntryAttributes {
     /// transaction is committed.
     #[prost(bool, optional, tag = "7")]
     pub commits: Option<bool>,
+    /// True if the payload is a record batch of Kafka's, not an entry of Pulsar's. From format level 6 on.
+    #[prost(bool, tag = "8")]
+    pub is_kafka: bool,
 }
 
 impl EntryAttributes {

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use super::metrics::{ConnectionMetrics, TraceMetrics};
-use super::{Node, NodeConfig, NodeError};
+use super::{Node, NodeConfig, NodeError, kafka_port};
 use crate::access::{CredentialSource, PURPOSE_TRANSACTIONS};
 use crate::broker::{Broker, BrokerAddresses, parse_listeners};
 use crate::client::BrokerPeers;
 use crate::connection::tls::TlsPort;
 use crate::frontend::admin::AdvertisedAddresses;
 use crate::frontend::grpc::{GrpcConfig, GrpcFrontend};
+use crate::frontend::kafka::{KafkaConfig, KafkaFrontend};
 use crate::frontend::pulsar::{PulsarConfig, PulsarFrontend, host_for_tls};
 use crate::ledger::LedgerClient;
 use crate::runtime::{Runtime, is_any_host};
@@ -19,6 +20,7 @@ pub(super) struct BrokerPart {
     pub(super) ledgers: LedgerClient,
     pub(super) pulsar: PulsarFrontend,
     pub(super) grpc: GrpcFrontend,
+    pub(super) kafka: Option<KafkaFrontend>,
 }
 
 impl BrokerPart {
@@ -78,7 +80,7 @@ impl BrokerPart {
         let grpc_advertised =
             grpc_advertised.unwrap_or_else(|| format!("{}:{grpc_port}", place.host));
         let connections = pulsar.connections().clone();
-        let addresses = BrokerAddresses {
+        let mut addresses = BrokerAddresses {
             pulsar: place.pulsar,
             http: place.http,
             grpc: grpc_advertised,
@@ -86,14 +88,33 @@ impl BrokerPart {
             http_tls: place.http_tls,
             // They have been checked before.
             listeners: parse_listeners(&config.pulsar_frontend.listeners).unwrap_or_default(),
+            ..BrokerAddresses::default()
         };
-        let joined = broker.join(addresses, Arc::new(move || connections.active()));
-        if let Err(failed) = node.failing().unless(joined).await {
-            pulsar.stop().await;
-            grpc.stop().await;
-            return Err(failed);
-        }
-        Ok(Self { broker, ledgers, pulsar, grpc })
+        let joining = async {
+            let network = &runtime.network;
+            let port =
+                kafka_port::listen(network, config, server, &place.host, &mut addresses).await?;
+            let joined = broker.join(addresses, Arc::new(move || connections.active()));
+            node.failing().unless(joined).await.map(|()| port)
+        };
+        let port = match joining.await {
+            Ok(port) => port,
+            Err(failed) => {
+                pulsar.stop().await;
+                grpc.stop().await;
+                return Err(failed);
+            }
+        };
+        let kafka_config = KafkaConfig {
+            batch_bytes_max: config.pulsar_frontend.message_bytes_max,
+            echoes_host: config.kafka.advertised().is_none()
+                && config.pulsar.advertised().is_none(),
+            budget: node.budget.clone(),
+            ..config.kafka_frontend.clone()
+        };
+        let kafka =
+            port.map(|port| KafkaFrontend::start(runtime, broker.clone(), kafka_config, port));
+        Ok(Self { broker, ledgers, pulsar, grpc, kafka })
     }
 
     /// Releases the topics and then closes the connections.
@@ -101,6 +122,9 @@ impl BrokerPart {
         self.broker.stop().await;
         self.pulsar.stop().await;
         self.grpc.stop().await;
+        if let Some(kafka) = self.kafka {
+            kafka.stop().await;
+        }
     }
 }
 

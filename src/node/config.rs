@@ -11,6 +11,7 @@ use crate::broker::BrokerConfig;
 use crate::connection::RECEIVE_BYTES_MAX;
 use crate::connection::tls::{NodeTlsConfig, TlsConfig, TlsPort, TlsServer};
 use crate::domain::{FormatLevel, Formats};
+use crate::frontend::kafka::KafkaConfig;
 use crate::frontend::pulsar::PulsarConfig;
 use crate::ledger::repair::RepairConfig;
 use crate::ledger::{ENSEMBLE_MAX, LedgerConfig, Quorum};
@@ -72,6 +73,11 @@ settings! {
         /// The port for gRPC clients: ledgers and streams.
         #[section("grpc")]
         pub grpc: Endpoint = Endpoint::with_port(9090),
+        /// The port for Kafka clients. If 9092 is taken and nothing is advertised, a free port is used.
+        #[section("kafka")]
+        pub kafka: Endpoint = Endpoint::with_port(9092),
+        #[section("kafka")]
+        pub kafka_frontend: KafkaConfig = KafkaConfig::default(),
         /// Storage of entries.
         #[section("bookie")]
         pub bookie: BookieConfig = BookieConfig::default(),
@@ -236,6 +242,7 @@ impl NodeConfig {
         let all = [
             ("pulsar", &self.pulsar, is_broker),
             ("grpc", &self.grpc, is_broker),
+            ("kafka", &self.kafka, is_broker && self.kafka_frontend.enabled),
             ("http", &self.http, true),
             ("rpc", &self.rpc, !self.is_standalone()),
         ];
@@ -253,6 +260,7 @@ impl NodeConfig {
             (&self.pulsar, self.tls.pulsar_port),
             (&self.http, self.tls.http_port),
             (&self.grpc, self.tls.grpc_port),
+            (&self.kafka, self.tls.kafka_port),
         ];
         let tls = tls.into_iter().filter(|(_, port)| self.tls.is_enabled() && *port > 0);
         let tls = tls.map(|(plain, port)| self.address(&Endpoint { port, ..plain.clone() }));

@@ -106,7 +106,10 @@ impl Check<'_> {
     fn ports(&mut self) {
         let mut taken: Vec<(&str, String)> = Vec::new();
         for (section, endpoint) in self.config.endpoints() {
-            if endpoint.port == 0 {
+            // The usual Kafka port gives way.
+            if endpoint.port == 0
+                || (section, endpoint.port) == ("kafka", NodeConfig::default().kafka.port)
+            {
                 continue;
             }
             let address = self.config.address(endpoint);

@@ -11,6 +11,7 @@ mod error;
 mod failing;
 mod group_admin;
 mod health;
+mod kafka_port;
 mod metrics;
 mod own_metadata;
 mod restart;
@@ -76,6 +77,11 @@ impl Node {
     /// Returns `host:port` of the public gRPC port as bound.
     pub fn grpc_address(&self) -> Option<&str> {
         self.broker.as_ref().map(|part| part.grpc.local_address())
+    }
+
+    /// Returns `host:port` of the Kafka port as bound.
+    pub fn kafka_address(&self) -> Option<&str> {
+        Some(self.broker.as_ref()?.kafka.as_ref()?.local_address())
     }
 
     /// Returns `host:port` of the node-to-node port as bound.

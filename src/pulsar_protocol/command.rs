@@ -122,6 +122,7 @@ commands! {
     66 => WatchTopicUpdate(CommandWatchTopicUpdate),
     67 => WatchTopicListClose(CommandWatchTopicListClose),
     68 => TopicMigrated(CommandTopicMigrated),
+    2000 => PeerCall(CommandPeerCall),
 }
 
 const PING: u32 = 18;

@@ -6,3 +6,12 @@
 )]
 
 include!(concat!(env!("OUT_DIR"), "/pulsar.proto.rs"));
+
+/// A request of one broker to another, or its answer. Not a part of Pulsar's protocol.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct CommandPeerCall {
+    #[prost(uint64, tag = "1")]
+    pub request_id: u64,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub body: bytes::Bytes,
+}

@@ -24,7 +24,7 @@ const LAYERS: &[&[&str]] = &[
     &["runtime"],
     &["connection"],
     &["access"],
-    &["rpc", "pulsar_protocol"],
+    &["rpc", "pulsar_protocol", "kafka_protocol"],
     &["bookie", "metadata"],
     &["ledger"],
     &["broker"],

@@ -9,6 +9,7 @@ use futures_util::future::{AbortHandle, Abortable, BoxFuture};
 use tokio::sync::oneshot;
 
 use super::machine::{AppendOutcome, Effect, Machine, NewEntry};
+use super::pending::Span;
 use super::roll::{self, RollError};
 use super::shared::{LedgerEvent, Shared};
 use crate::domain::{EntryId, Instant, LedgerId, Position, WallTime};
@@ -127,6 +128,7 @@ impl Appender {
                 // Consumers could read these entries before their outcomes are handled, so messages in
                 // transactions are hidden now.
                 chain.undecided = chain.undecided.or(undecided);
+                chain.next_index = self.machine.first_pending_index();
                 chain.update_last(|last| roll::mark_closed(last, &closed, wall));
             }
             RollStep::Created(Ok(writer)) => {
@@ -194,8 +196,8 @@ impl Appender {
 
     fn perform(&mut self, effect: Effect, turn: &mut Turn) {
         match effect {
-            Effect::Committed { ledger, first, payloads, publish_min, undecided } => {
-                self.commit(ledger, first, payloads, publish_min, undecided);
+            Effect::Committed { ledger, first, payloads, span, undecided } => {
+                self.commit(ledger, first, payloads, span, undecided);
                 turn.committed = true;
             }
             Effect::Outcomes(outcomes) if turn.outcomes.is_empty() => turn.outcomes = outcomes,
@@ -224,7 +226,7 @@ impl Appender {
         ledger: LedgerId,
         first: EntryId,
         payloads: Vec<bytes::Bytes>,
-        publish_min: WallTime,
+        Span { publish_min, publish_max, end_index }: Span,
         undecided: Option<EntryId>,
     ) {
         let bytes: usize = payloads.iter().map(bytes::Bytes::len).sum();
@@ -247,7 +249,9 @@ impl Appender {
                 last.bytes += bytes as u64;
             }
             last.publish_min = Some(last.publish_min.map_or(publish_min, |m| m.min(publish_min)));
+            last.publish_max = last.publish_max.max(Some(publish_max));
         });
+        chain.next_index = chain.next_index.max(end_index);
         let next_number = chain.next_number();
         drop(chain);
         self.shared.end.update(|end| *end = end.and(Some(next_number)));

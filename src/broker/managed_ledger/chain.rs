@@ -22,6 +22,8 @@ pub struct ChainLedger {
     pub first_number: u64,
     /// The smallest publish time in the ledger, if known.
     pub publish_min: Option<WallTime>,
+    /// The largest publish time of a message in the ledger, if known.
+    pub publish_max: Option<WallTime>,
     /// True if the last entry is decided.
     pub closed: bool,
     /// The clock of the broker that closed the ledger, for retention by time.
@@ -38,6 +40,10 @@ pub struct Chain {
     pub stream: Option<StreamState>,
     /// True if the topic takes no more messages, for good.
     pub terminated: bool,
+    /// Reads by index get no message before this one.
+    pub kept_from_index: u64,
+    /// The index after the last committed message. Not in the topic's record.
+    pub next_index: u64,
     /// Entries that no consumer gets. Not in the topic's record.
     pub hidden: Hidden,
     /// The first message of the oldest open transaction: consumers get nothing from it on. Not in
@@ -126,6 +132,7 @@ impl Chain {
             first_index,
             first_number: self.next_number,
             publish_min: None,
+            publish_max: None,
             closed: false,
             closed_at: None,
             epoch,
@@ -292,13 +299,14 @@ impl Chain {
 
     /// Counts the ledgers at the front, up to `count`, that retention no longer keeps.
     pub fn beyond_retention(&self, count: usize, retention: Retention, now: WallTime) -> usize {
+        let deleted = self.deleted_by_index().min(count);
         let mut rest: u64 = self.ledgers.iter().map(|ledger| ledger.bytes).sum();
         let is_over = |ledger: &&ChainLedger| {
             rest -= ledger.bytes;
             let age = now.0.saturating_sub(ledger.closed_at.unwrap_or(now).0);
             !retention.keeps(Duration::from_millis(age), rest)
         };
-        self.ledgers.iter().take(count).take_while(is_over).count()
+        self.ledgers.iter().take(count).take_while(is_over).count().max(deleted)
     }
 
     /// Returns the last entry in the first `count` ledgers.

@@ -157,7 +157,7 @@ async fn read_result(
     let mut found = CompactedRead::default();
     let mut next = match log.take_end(from) {
         Some(next) => next,
-        None => find_start(shared, log, from).await?,
+        None => count_before(shared, log, |entry| entry.position < from).await?,
     };
     let (mut bytes, mut end) = (0, from);
     while (next as u64) < log.at.entries
@@ -180,18 +180,36 @@ async fn read_result(
     Ok(found)
 }
 
-/// Finds the first entry of a result at or after a position of the log.
-async fn find_start(
+/// Returns the position of the first entry of a result that ends after a message index, or the position
+/// after the result.
+pub(super) async fn position_of_index(
     shared: &Shared,
     log: &CompactedLog,
-    from: Position,
+    index: u64,
+) -> Result<Position, ManagedLedgerError> {
+    let first = count_before(shared, log, |entry| entry.end_index() <= index).await?;
+    if (first as u64) < log.at.entries
+        && let Some(entry) = run(shared, log, first, 1, 1).await?.pop()
+    {
+        log.note_end(entry.position, first);
+        return Ok(entry.position);
+    }
+    Ok(Position::new(log.at.horizon.ledger, log.at.horizon.entry.next()))
+}
+
+/// Counts the entries of a result that lie before a place in the log.
+async fn count_before(
+    shared: &Shared,
+    log: &CompactedLog,
+    is_before: impl Fn(&StoredEntry) -> bool,
 ) -> Result<i64, ManagedLedgerError> {
-    // Invariant: entries before `low` lie before `from`, those from `high` on do not.
+    // Invariant: entries before `low` lie before the place, those from `high` on do not.
     let (mut low, mut high) = (0, log.at.entries as i64);
     while low < high {
         let middle = low + (high - low) / 2;
         let entry = run(shared, log, middle, 1, 1).await?.pop();
-        if entry.is_some_and(|entry| entry.position < from) {
+        let entry = entry.map(|entry| entry.open(shared)).transpose()?;
+        if entry.is_some_and(|entry| is_before(&entry)) {
             low = middle + 1;
         } else {
             high = middle;

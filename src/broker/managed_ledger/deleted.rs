@@ -75,6 +75,7 @@ mod tests {
                     first_index: number * 10,
                     first_number: number * 5,
                     publish_min: None,
+                    publish_max: None,
                     closed: true,
                     closed_at: None,
                     epoch: 1,

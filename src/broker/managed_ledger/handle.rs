@@ -79,6 +79,9 @@ impl ManagedLedger {
         let mut chain = self.chain();
         let (result, undecided) = change(&mut chain.hidden);
         chain.undecided = undecided;
+        drop(chain);
+        // Wakes those who read by index.
+        self.shared.end.update(|_| ());
         result
     }
 

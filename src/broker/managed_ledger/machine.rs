@@ -18,20 +18,14 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::entry_buffer::EntryBuffer;
-use super::pending::Pending;
+use super::outage::{
+    OUTAGE_LEDGERS_MIN, Outage, RETRY_PAUSE_MAX, RETRY_PAUSE_MIN, STORAGE_WAIT_MAX,
+};
+use super::pending::{Pending, Span};
 use crate::broker::entry_header::EntryHeader;
 use crate::broker::messages::{ProducerKey, Publish, PublishError, PublishOutcome};
 use crate::domain::{EntryAttributes, EntryId, FormatLevel, Instant, LedgerId, Position, WallTime};
 use crate::{invariant, reached};
-
-/// The pause after a ledger that failed without storing an entry. Doubled after each further one.
-const RETRY_PAUSE_MIN: Duration = Duration::from_millis(50);
-const RETRY_PAUSE_MAX: Duration = Duration::from_secs(3);
-/// Consecutive ledgers without an entry that are reported as an outage.
-const OUTAGE_LEDGERS_MIN: u32 = 3;
-/// Once ledgers have failed for this long without storing an entry, waiting entries are refused
-/// after each further failure.
-const STORAGE_WAIT_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Debug)]
 pub struct MachineLimits {
@@ -79,8 +73,7 @@ pub enum Effect {
         first: EntryId,
         /// The stored form, header included.
         payloads: Vec<Bytes>,
-        /// The smallest publish time.
-        publish_min: WallTime,
+        span: Span,
         /// The first of them that is a message in a transaction.
         undecided: Option<EntryId>,
     },
@@ -117,15 +110,6 @@ struct Current {
     bytes: u64,
     opened_at: Instant,
     age_max: Duration,
-}
-
-/// Consecutive ledgers that failed without storing an entry.
-#[derive(Clone, Copy)]
-struct Outage {
-    since: Instant,
-    ledgers: u32,
-    /// The time to create the next ledger.
-    retry_at: Instant,
 }
 
 pub struct Machine {
@@ -387,7 +371,7 @@ impl Machine {
         let count = usize::try_from(up_to.0 - first.0 + 1).unwrap_or(0).min(self.queue.len());
         let mut outcomes = Vec::with_capacity(count);
         let mut payloads = Vec::with_capacity(count);
-        let mut publish_min = WallTime(u64::MAX);
+        let mut span = Span::EMPTY;
         let mut undecided = None;
         while let Some(head) = self.queue.front() {
             let committed = head.sent.filter(|entry| *entry <= up_to);
@@ -403,7 +387,7 @@ impl Machine {
                         "entry {entry} of ledger {ledger}, which begins at {first_number}, is number {}",
                         head.number
                     );
-                    publish_min = publish_min.min(head.entry.publish.publish_time);
+                    span.add(&head);
                     payloads.push(std::mem::take(&mut head.payload));
                     let attributes = &head.entry.publish.attributes;
                     if attributes.transaction.is_some() && attributes.commits.is_none() {
@@ -417,7 +401,7 @@ impl Machine {
         }
         if !payloads.is_empty() {
             self.outage = None;
-            let committed = Effect::Committed { ledger, first, payloads, publish_min, undecided };
+            let committed = Effect::Committed { ledger, first, payloads, span, undecided };
             self.effects.push(committed);
         }
         if !outcomes.is_empty() {

@@ -60,7 +60,8 @@ impl NumberedLog {
         chain.ledgers.iter().filter(|ledger| !ledger.closed).map(|ledger| ledger.bytes).sum()
     }
 
-    fn check_open(&self) -> Result<(), NumberedError> {
+    /// Fails once this broker has given the log up.
+    pub fn check_open(&self) -> Result<(), NumberedError> {
         match self.shared.record.closed.load(Ordering::Acquire) {
             true => Err(ManagedLedgerError::Fenced.into()),
             false => Ok(()),
@@ -161,7 +162,10 @@ impl NumberedLog {
     }
 
     /// Ends the log here if the record belongs to a new owner.
-    fn check_owner(&self, changed: Result<(), NumberedError>) -> Result<(), NumberedError> {
+    pub(super) fn check_owner(
+        &self,
+        changed: Result<(), NumberedError>,
+    ) -> Result<(), NumberedError> {
         if changed == Err(NumberedError::Ledger(ManagedLedgerError::Fenced)) {
             self.shared.record_lost();
         }

@@ -111,6 +111,7 @@ async fn claim(
     let found =
         context.metadata.get(&key).await.map_err(|error| metadata_failed(error.to_string()))?;
     let (mut stream, mut terminated) = (None, false);
+    let mut kept_from_index = 0;
     let (ledgers, next_index, epoch, properties, expect) = match found {
         None if !create => return Err(ManagedLedgerError::NotFound),
         None => {
@@ -120,6 +121,7 @@ async fn claim(
         Some(found) => {
             let record = TopicRecord::decode(&found.value).map_err(metadata_failed)?;
             (stream, terminated) = (record.stream, record.terminated);
+            kept_from_index = record.kept_from_index.unwrap_or(0);
             let mut ledgers = record.chain();
             drop_deleted(context, &mut ledgers).await?;
             let mut next_index = record.next_index;
@@ -138,6 +140,7 @@ async fn claim(
     };
     let mut chain = Chain::new(ledgers);
     (chain.stream, chain.terminated) = (stream, terminated);
+    (chain.kept_from_index, chain.next_index) = (kept_from_index, next_index);
     let epoch = epoch + 1;
     let owner = context.runtime.random.next();
     let record = TopicRecord::new((epoch, owner), &chain, next_index, properties.clone());

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::machine::{AppendOutcome, NewEntry};
 use crate::broker::messages::{PublishError, PublishOutcome};
-use crate::domain::{EntryId, Position};
+use crate::domain::{EntryId, Position, WallTime};
 
 /// An entry that waits for its outcome.
 pub(super) struct Pending {
@@ -34,6 +34,7 @@ impl Pending {
             sequence_id: publish.sequence_id,
             highest_sequence_id: publish.highest_sequence_id,
             number: if result.is_ok() { self.number } else { 0 },
+            index: self.first_index,
             appended: None,
             result,
         };
@@ -44,5 +45,29 @@ impl Pending {
             attributes: publish.attributes,
             outcome,
         }
+    }
+}
+
+/// The publish times and the end of consecutive entries.
+#[derive(Clone, Copy, Debug)]
+pub struct Span {
+    pub(super) publish_min: WallTime,
+    /// Without the ends of transactions.
+    pub(super) publish_max: WallTime,
+    /// The index after the last message.
+    pub(super) end_index: u64,
+}
+
+impl Span {
+    pub(super) const EMPTY: Self =
+        Self { publish_min: WallTime(u64::MAX), publish_max: WallTime(0), end_index: 0 };
+
+    pub(super) fn add(&mut self, next: &Pending) {
+        let publish = &next.entry.publish;
+        self.publish_min = self.publish_min.min(publish.publish_time);
+        if publish.attributes.commits.is_none() {
+            self.publish_max = self.publish_max.max(publish.publish_time);
+        }
+        self.end_index = next.first_index + u64::from(publish.message_count.max(1));
     }
 }

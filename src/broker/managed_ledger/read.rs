@@ -10,6 +10,7 @@ use super::error::ManagedLedgerError;
 use super::read_ahead::Following;
 use super::shared::Shared;
 use crate::broker::entry_header::EntryHeader;
+use crate::broker::kafka::to_pulsar;
 use crate::domain::{EntryAttributes, EntryId, FormatLevel, LedgerId, Position, WallTime};
 use crate::ledger::LedgerReader;
 use crate::reached;
@@ -29,6 +30,8 @@ pub struct StoredEntry {
     pub position: Position,
     /// The sequence number: entries ever committed before this one.
     pub number: u64,
+    /// The index of its first message: messages ever committed before this entry.
+    pub first_index: u64,
     pub message_count: u32,
     pub is_batch: bool,
     /// The broker's clock on receipt.
@@ -36,6 +39,23 @@ pub struct StoredEntry {
     pub publish_time: WallTime,
     pub attributes: EntryAttributes,
     pub client_bytes: Bytes,
+}
+
+impl StoredEntry {
+    /// Returns the index after its last message.
+    pub const fn end_index(&self) -> u64 {
+        self.first_index + self.message_count as u64
+    }
+
+    /// Returns the payload as an entry of Pulsar's.
+    pub fn pulsar_bytes(&self) -> Bytes {
+        if !self.attributes.is_kafka {
+            return self.client_bytes.clone();
+        }
+        // Batches are checked before they are stored. Otherwise the client reports a corrupt message.
+        let converted = to_pulsar::convert(&self.client_bytes, self.first_index);
+        converted.unwrap_or_else(|_| self.client_bytes.clone())
+    }
 }
 
 pub(super) async fn read(
@@ -82,6 +102,7 @@ pub(super) fn open_entry(
     Ok(StoredEntry {
         position,
         number,
+        first_index: header.first_index,
         message_count: header.message_count,
         is_batch: header.is_batch,
         broker_time: header.broker_time,

@@ -10,6 +10,8 @@ use crate::domain::{LedgerId, Position};
 
 /// Runs kept for a topic, and as many following runs. The oldest are dropped.
 const RUNS_MAX: usize = 4;
+/// Ends of reads by index that are remembered. The oldest are dropped.
+const INDEXES_MAX: usize = 64;
 
 /// The run after one that was read.
 pub(super) enum Following {
@@ -24,6 +26,10 @@ pub(super) enum Following {
 pub(super) struct ReadAhead {
     runs: VecDeque<(Position, Vec<Bytes>)>,
     following: VecDeque<(Position, Following)>,
+    /// The first message index and the sequence number of entries at which reads may continue.
+    indexes: VecDeque<(u64, u64)>,
+    /// A reader by index has skipped an entry that it cannot use.
+    pub(super) has_skipped: bool,
 }
 
 impl ReadAhead {
@@ -65,6 +71,15 @@ impl ReadAhead {
     pub(super) fn take_following(&mut self, first: Position) -> Option<Following> {
         let at = self.following.iter().position(|(start, _)| *start == first)?;
         self.following.remove(at).map(|(_, run)| run)
+    }
+
+    pub(super) fn note_index(&mut self, index: u64, number: u64) {
+        self.indexes.truncate(INDEXES_MAX - 1);
+        self.indexes.push_front((index, number));
+    }
+
+    pub(super) fn number_of_index(&self, index: u64) -> Option<u64> {
+        self.indexes.iter().find_map(|(known, number)| (*known == index).then_some(*number))
     }
 
     /// Drops the runs of deleted ledgers.

@@ -22,6 +22,8 @@ pub(super) struct ListedLedger {
     first_number: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     publish_min: Option<WallTime>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    publish_max: Option<WallTime>,
     closed: bool,
     /// Absent in records of older versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -49,6 +51,9 @@ pub(super) struct TopicRecord {
     /// True if the topic takes no more messages, for good.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) terminated: bool,
+    /// The index before which Kafka's clients have deleted the messages.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) kept_from_index: Option<u64>,
     #[serde(default)]
     pub(super) properties: Vec<(String, String)>,
 }
@@ -77,13 +82,24 @@ impl TopicRecord {
                 first_index: ledger.first_index,
                 first_number: Some(ledger.first_number),
                 publish_min: if ledger.closed { ledger.publish_min } else { None },
+                publish_max: ledger.publish_max.filter(|_| ledger.closed),
                 closed: ledger.closed,
                 closed_at: ledger.closed_at,
                 epoch: ledger.epoch,
             })
             .collect();
         let Chain { stream, terminated, .. } = *chain;
-        Self { format: FORMAT, epoch, owner, next_index, ledgers, stream, terminated, properties }
+        Self {
+            format: FORMAT,
+            epoch,
+            owner,
+            next_index,
+            ledgers,
+            stream,
+            terminated,
+            kept_from_index: Some(chain.kept_from_index).filter(|index| *index > 0),
+            properties,
+        }
     }
 
     pub(super) fn chain(&self) -> Vec<ChainLedger> {
@@ -99,6 +115,7 @@ impl TopicRecord {
                 first_index: ledger.first_index,
                 first_number,
                 publish_min: ledger.publish_min,
+                publish_max: ledger.publish_max,
                 closed: ledger.closed,
                 closed_at: ledger.closed_at,
                 epoch: ledger.epoch,

@@ -51,6 +51,21 @@ pub enum Lookup {
     Redirect(BrokerAddresses),
 }
 
+/// The owner of a bundle in Kafka's terms.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Leader {
+    pub node_id: i32,
+    pub addresses: BrokerAddresses,
+    pub epoch: i32,
+}
+
+impl Leader {
+    /// Returns an epoch or the number of a start as one of Kafka's numbers, which have 31 bits.
+    pub(in crate::broker) const fn narrow(number: u64) -> i32 {
+        (number % i32::MAX as u64) as i32
+    }
+}
+
 struct Joined {
     instance: BrokerInstance,
     addresses: BrokerAddresses,
@@ -224,6 +239,36 @@ impl Ownership {
         Err(BrokerError::NotReady(
             "Failed to acquire ownership: the owner keeps changing".to_owned(),
         ))
+    }
+
+    /// Returns the leader epoch of a bundle that this broker serves.
+    pub(in crate::broker) fn own_epoch(&self, bundle: &Bundle) -> Option<i32> {
+        self.topics.epoch(bundle).map(Leader::narrow)
+    }
+
+    /// Returns the owner of a bundle, or the broker that should take it. Loads no topic.
+    pub(in crate::broker) async fn leader(&self, bundle: &Bundle) -> Result<Leader, BrokerError> {
+        let joined = self.joined()?;
+        let leader = |(start, addresses): (BrokerInstance, _), epoch| {
+            Ok(Leader { node_id: Leader::narrow(start.0), addresses, epoch })
+        };
+        if !self.topics.is_served(bundle) {
+            // Read before the owner: clients would keep a former owner that came with a newer epoch.
+            let found = self.metadata.get(&OwnershipRecord::key(bundle)).await?;
+            let record = found.map(|found| OwnershipRecord::decode(&found.value)).transpose();
+            let epoch = record.map_err(BrokerError::Metadata)?.map_or(0, |record| record.epoch);
+            let owner = match self.live_owner(bundle).await? {
+                Some(owner) => owner,
+                None => self.candidate(bundle).await?,
+            };
+            if owner.0 != joined.instance {
+                return leader(owner, Leader::narrow(epoch));
+            }
+            self.ask(|reply| Input::Acquire(bundle.clone(), reply)).await?;
+        }
+        let changing = || BrokerError::NotReady(format!("the owner of {bundle} is changing"));
+        let epoch = self.own_epoch(bundle).ok_or_else(changing)?;
+        leader((joined.instance, joined.addresses.clone()), epoch)
     }
 
     /// Returns the recorded owner if it is registered.

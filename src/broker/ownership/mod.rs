@@ -18,8 +18,8 @@ pub mod shedding;
 mod tests;
 
 pub use bundle::{Bundle, boundaries};
-pub use handle::Lookup;
 pub(super) use handle::Ownership;
+pub use handle::{Leader, Lookup};
 pub use listeners::{ListenerUrls, parse_listeners};
 pub use load::LoadFigures;
 pub(super) use record::is_owned_still;

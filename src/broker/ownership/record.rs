@@ -14,7 +14,7 @@ use super::listeners::Listeners;
 use super::load::LoadFigures;
 use crate::broker::error::BrokerError;
 use crate::domain::NamespaceName;
-use crate::metadata::Metadata;
+use crate::metadata::{Metadata, Pages};
 
 /// Key prefix of broker registrations.
 pub(in crate::broker) const BROKERS_PREFIX: &str = "/brokers/";
@@ -24,8 +24,6 @@ pub(super) const OWNERSHIP_PREFIX: &str = "/ownership/";
 pub(in crate::broker) const BUNDLES_PREFIX: &str = "/bundles/";
 
 const FORMAT: u32 = 1;
-/// Ownership records read together.
-const PAGE: usize = 200;
 
 /// One start of a broker: a number from the cluster's counter, unique to that start. A restarted
 /// broker is another instance.
@@ -68,6 +66,12 @@ pub struct BrokerAddresses {
     /// `https://host:port`, if the broker has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http_tls: Option<String>,
+    /// `host:port` of the Kafka port, if the broker has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kafka: Option<String>,
+    /// The same with TLS.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kafka_tls: Option<String>,
     /// Addresses for clients that name the network they come from.
     #[serde(default, skip_serializing_if = "Listeners::is_empty")]
     pub listeners: Listeners,
@@ -159,20 +163,16 @@ pub(super) async fn bundles_of(
     owner: BrokerInstance,
 ) -> Result<Vec<Bundle>, BrokerError> {
     let mut bundles = Vec::new();
-    let mut after: Option<String> = None;
-    loop {
-        let page = metadata.list(OWNERSHIP_PREFIX, after.as_deref(), PAGE).await?;
-        if page.is_empty() {
-            return Ok(bundles);
-        }
+    let mut pages = Pages::new(metadata, OWNERSHIP_PREFIX);
+    while let Some(page) = pages.next().await? {
         for (key, found) in page {
             let record = OwnershipRecord::decode(&found.value).map_err(BrokerError::Metadata)?;
             if record.owner == Some(owner) {
                 bundles.extend(OwnershipRecord::bundle_of_key(&key));
             }
-            after = Some(key);
         }
     }
+    Ok(bundles)
 }
 
 /// Returns whether metadata still names an owner of the bundle with this epoch. Without a record,

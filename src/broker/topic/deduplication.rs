@@ -33,7 +33,7 @@ impl Derived for Deduplication {
             // Producers of later entries were used later.
             used_at = now + Duration::from_nanos(self.snapshots.entries);
             let Some(of) = producer_of_entry(&entry.client_bytes) else { continue };
-            if !entry.attributes.is_partial() {
+            if !entry.attributes.is_partial() && !entry.attributes.is_kafka {
                 let numbers = EntryNumbers::new(of.first, of.last, entry.message_count);
                 self.states.replay(&of.name, numbers, used_at);
             }
@@ -66,7 +66,7 @@ impl Deduplication {
         refused: Option<PublishError>,
         now: Instant,
     ) -> Option<PublishError> {
-        if publish.terms.session.is_some() {
+        if publish.terms.session.is_some() || publish.attributes.is_kafka {
             // Its front end has rules of its own against repeated entries.
             return refused;
         }

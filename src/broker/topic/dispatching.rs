@@ -337,7 +337,7 @@ fn deliver(
     let (mut messages, mut bytes, mut redelivered) = (0_u64, 0_u64, 0_u64);
     let mut deliveries = Vec::with_capacity(entries.len());
     for assigned in entries {
-        let Some(entry) = content.entries.get_mut(assigned.index) else { continue };
+        let Some(entry) = content.entries.get(assigned.index) else { continue };
         messages += u64::from(entry.message_count);
         bytes += entry.client_bytes.len() as u64;
         if assigned.redelivery_count > 0 {
@@ -353,8 +353,7 @@ fn deliver(
             ack_set,
             message_count: entry.message_count,
             consumer_epoch: epoch,
-            // Each entry of a read goes to only one consumer.
-            client_bytes: std::mem::take(&mut entry.client_bytes),
+            client_bytes: entry.pulsar_bytes(),
         });
     }
     consumer.entries += deliveries.len() as u64;

@@ -7,6 +7,7 @@ use futures_util::future::BoxFuture;
 
 use super::command::{ProducerRequest, Reply, SubscribeRequest};
 use super::deduplication::Deduplication;
+use super::idempotence::Idempotence;
 use super::read::{ReadAnswer, SubscriptionIdentity};
 use super::transactions::Tracked;
 use crate::broker::cursor::Cursor;
@@ -76,6 +77,8 @@ pub(super) enum Finished {
     },
     /// The topic can restore its transactions from now on.
     TransactionsOpened(Result<Box<Tracked>, ManagedLedgerError>),
+    /// The topic can restore its idempotent producers from now on.
+    IdempotenceOpened(Result<Box<Idempotence>, ManagedLedgerError>),
     /// A step of a rollover of the managed ledger.
     Rolled(RollStep),
     /// The managed ledger is closed or deleted, so the topic ends.

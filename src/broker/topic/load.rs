@@ -8,6 +8,7 @@ use super::access::{Access, EPOCH_PROPERTY};
 use super::deduplication::Deduplication;
 use super::delays::Delays;
 use super::handle::{Stored, Topic, TopicShared};
+use super::idempotence::Idempotence;
 use super::inbox::Inbox;
 use super::producers::ProducerNames;
 use super::snapshots::{Derived, replay};
@@ -51,7 +52,7 @@ pub(in crate::broker) async fn load(
     let opened = managed_ledger::open(context.clone(), &name.to_string(), create, events).await?;
     let (ledger, mut appender) = opened;
     let restored = restore(context, name, &ledger).await;
-    let (deduplication, transactions, delays, subscriptions) = match restored {
+    let (deduplication, idempotence, transactions, delays, subscriptions) = match restored {
         Ok(restored) => restored,
         Err(error) => {
             reached!("topic: its stored state could not be read");
@@ -85,11 +86,18 @@ pub(in crate::broker) async fn load(
     task.transactions.state =
         transactions.map_or(State::Unused, |own| State::Tracked(Box::new(own)));
     task.delays = delays;
+    task.idempotence = idempotence;
     context.runtime.tasks.spawn("topic", inbox.serve(task, receiver));
     Ok(topic)
 }
 
-type Restored = (Option<Deduplication>, Option<Tracked>, Delays, BTreeMap<Arc<str>, Subscription>);
+type Restored = (
+    Option<Deduplication>,
+    Option<Box<Idempotence>>,
+    Option<Tracked>,
+    Delays,
+    BTreeMap<Arc<str>, Subscription>,
+);
 
 /// Restores what is stored with a topic's log.
 async fn restore(
@@ -104,14 +112,19 @@ async fn restore(
         true => Some(Tracked::open(ledger, now).await?),
         false => None,
     };
+    let mut idempotence = match ledger.state().contains(&StateName::Sequences) {
+        true => Some(Idempotence::open(ledger, now).await?),
+        false => None,
+    };
     let producers = deduplication.iter_mut().map(|own| own as &mut dyn Derived);
     let derived = producers.chain(transactions.iter_mut().map(|own| own as &mut dyn Derived));
+    let derived = derived.chain(idempotence.iter_mut().map(|own| &mut **own as &mut dyn Derived));
     replay(ledger, derived.collect(), now).await?;
     // Subscriptions end before the first message of an open transaction.
     let dispatch = dispatch_options(&context.config, &context.policies.of(name), name);
     let subscriptions = open_subscriptions(context, ledger, dispatch).await?;
     let delays = Delays::open(ledger, context.runtime.clock.wall()).await?;
-    Ok((deduplication, transactions, delays, subscriptions))
+    Ok((deduplication, idempotence, transactions, delays, subscriptions))
 }
 
 /// Restores the numbers of producers of a topic with deduplication. They are deleted if it has none.

@@ -112,8 +112,9 @@ impl TopicTask {
     /// Appends the entries of this turn to the managed ledger in one call, and handles everything
     /// that has happened to it: receipts, new data for consumers, rollover, the loss of the topic.
     pub(super) fn write_log(&mut self) {
-        if !self.batch.is_empty() {
-            let entries = self.take_batch();
+        if !self.batch.is_empty() && !self.awaits_idempotence() {
+            let mut entries = self.take_batch();
+            self.judge_sequences(&mut entries);
             self.storing.begin(entries.len(), self.now);
             self.appender.append(entries, self.wall);
         }
@@ -142,6 +143,9 @@ impl TopicTask {
             (StateName::Delays, ..) => self.delays_stored(),
             (StateName::Transactions, State::Tracked(own), _) => own.snapshots.stored(result),
             (StateName::Producers, _, Some(own)) => own.snapshots.stored(result),
+            (StateName::Sequences, ..) => {
+                self.idempotence.iter_mut().for_each(|own| own.snapshots.stored(result));
+            }
             // Its state has ended meanwhile.
             _ => {}
         }
@@ -151,6 +155,7 @@ impl TopicTask {
         self.shared.pending.fetch_sub(outcomes.len(), Ordering::Relaxed);
         self.storing.end(&mut outcomes, self.now);
         self.track(&outcomes);
+        self.settle_sequences(&mut outcomes);
         for mut appended in outcomes {
             if self.answer_marker(&appended) {
                 continue;

@@ -101,6 +101,7 @@ mod tests {
                 sequence_id: 0,
                 highest_sequence_id: None,
                 number: 0,
+                index: 0,
                 appended: None,
                 result,
             },

@@ -9,6 +9,7 @@ use super::command::{Command, Last, Reply, SubscribeRequest};
 use super::deduplication::Deduplication;
 use super::delays::Delays;
 use super::handle::TopicShared;
+use super::idempotence::Idempotence;
 use super::job::{Finished, Job};
 use super::load::dispatch_options;
 use super::message_rules::MessageRules;
@@ -64,6 +65,9 @@ pub(super) struct TopicTask {
     pub(super) deduplication: Option<Box<Deduplication>>,
     /// Deduplication is being switched on or off.
     pub(super) is_changing_deduplication: bool,
+    /// Absent until the first batch of an idempotent Kafka producer.
+    pub(super) idempotence: Option<Box<Idempotence>>,
+    pub(super) is_opening_idempotence: bool,
     pub(super) transactions: Transactions,
     pub(super) delays: Delays,
     pub(super) subscriptions: BTreeMap<Arc<str>, Subscription>,
@@ -134,6 +138,8 @@ impl TopicTask {
             access: Access::default(),
             deduplication: None,
             is_changing_deduplication: false,
+            idempotence: None,
+            is_opening_idempotence: false,
             transactions: Transactions::default(),
             delays: Delays::default(),
             next_number: subscriptions.len() as u64,
@@ -317,6 +323,7 @@ impl TopicTask {
             Finished::Terminated(result) => self.terminated(result),
             Finished::Kept { upkeep, trimmed } => self.kept(upkeep, trimmed),
             Finished::TransactionsOpened(opened) => self.transactions_opened(opened),
+            Finished::IdempotenceOpened(opened) => self.idempotence_opened(opened),
             Finished::Rolled(step) => self.appender.stepped(step, self.now),
             Finished::LedgerClosed(result) => self.ledger_closed(result),
         }
@@ -335,6 +342,7 @@ impl TopicTask {
                 self.keeping = true;
                 self.store_snapshot(true);
                 self.store_delays(true);
+                self.store_sequences(true);
                 self.begin_upkeep();
             }
         }

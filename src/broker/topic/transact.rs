@@ -176,7 +176,7 @@ impl TopicTask {
     }
 
     /// Refuses the entries that wait to be appended.
-    fn refuse_batch(&mut self, error: &PublishError) {
+    pub(super) fn refuse_batch(&mut self, error: &PublishError) {
         for entry in &mut self.batch {
             entry.refused.get_or_insert_with(|| error.clone());
         }

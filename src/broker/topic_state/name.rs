@@ -11,6 +11,8 @@ pub(in crate::broker) enum StateName {
     Compaction,
     /// The times at which delayed messages are due.
     Delays,
+    /// The last batches of Kafka's idempotent producers.
+    Sequences,
 }
 
 impl StateName {
@@ -22,11 +24,12 @@ impl StateName {
             Self::Transactions => "pulsar.transactions",
             Self::Compaction => "compaction",
             Self::Delays => "pulsar.delays",
+            Self::Sequences => "seawall.sequences",
         }
     }
 
     pub(super) fn of_stored(stored: String) -> Self {
-        let reserved = [Self::Producers, Self::Transactions, Self::Delays];
+        let reserved = [Self::Producers, Self::Transactions, Self::Delays, Self::Sequences];
         let reserved = reserved.into_iter().find(|name| name.stored() == stored);
         reserved.unwrap_or(Self::Cursor(stored))
     }

@@ -19,6 +19,7 @@ use crate::broker::messages::{
 };
 use crate::broker::topic::{Producer, Topic};
 use crate::domain::{EntryAttributes, FormatLevel, TransactionId};
+use crate::kafka_protocol::ErrorCode;
 use crate::reached;
 use crate::runtime::{Mutex, Runtime, Watched};
 
@@ -89,7 +90,7 @@ struct State {
 
 pub(super) struct Coordinator {
     /// The number by which clients address it.
-    number: u64,
+    pub(super) number: u64,
     runtime: Runtime,
     topic: Topic,
     producer: Producer,
@@ -193,6 +194,26 @@ impl Coordinator {
         answer
     }
 
+    /// Asks the machine about a transactional id. Every answer waits for a new entry, because a deposed
+    /// coordinator would name a former epoch or transaction.
+    pub(super) async fn prove<T>(
+        self: &Arc<Self>,
+        ask: impl FnOnce(&mut Machine, Moment) -> Result<T, ErrorCode>,
+    ) -> Result<T, ErrorCode> {
+        let moved = |_| ErrorCode::NOT_COORDINATOR;
+        let deciding = self.decide(|machine, at| Ok((ask(machine, at), machine.has_records())));
+        let (answer, has_stored) = deciding.await.map_err(moved)?;
+        if !has_stored {
+            let appended = {
+                let mut state = self.state.lock();
+                self.append(&mut state, Vec::new());
+                state.appended
+            };
+            self.stored(appended).await.map_err(moved)?;
+        }
+        answer
+    }
+
     /// Waits until the first `appended` entries are stored.
     async fn stored(&self, appended: u64) -> Result<(), TransactionError> {
         let outcome = |stored: &mut Stored| {
@@ -293,10 +314,16 @@ impl Coordinator {
         commits: bool,
     ) -> Result<(), TransactionError> {
         self.decide(|machine, at| machine.end(number, commits, at)).await?;
+        self.await_settled(number).await;
+        Ok(())
+    }
+
+    /// Waits for a while until every participant has applied the decision about a transaction.
+    pub(super) async fn await_settled(&self, number: u64) {
         let settled = {
             let mut state = self.state.lock();
             if state.machine.decision(number).is_none() {
-                return Ok(());
+                return;
             }
             let (waiting, settled) = oneshot::channel();
             state.waiting.entry(number).or_default().push(waiting);
@@ -304,7 +331,6 @@ impl Coordinator {
         };
         // Whatever the result: the outcome cannot change any more.
         let _ = self.runtime.clock.timeout(SETTLED_WAIT, settled).await;
-        Ok(())
     }
 
     /// Tells every participant the outcome of a transaction once its decision is stored.

@@ -32,7 +32,9 @@ pub(super) type Door = tokio::sync::Mutex<Weak<Coordinator>>;
 #[derive(Default)]
 pub(in crate::broker) struct Coordinators {
     doors: Mutex<BTreeMap<u64, Arc<Door>>>,
-    pub(super) peers: OnceLock<Arc<dyn Peers>>,
+    /// The number of coordinators, which never changes.
+    pub(super) count: tokio::sync::OnceCell<u32>,
+    pub(in crate::broker) peers: OnceLock<Arc<dyn Peers>>,
 }
 
 impl Coordinators {

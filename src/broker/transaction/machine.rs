@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use super::owner_tag;
-use super::record::{Participant, Record};
+use super::record::{Identity, Participant, Record};
 use crate::domain::{FormatLevel, Instant, WallTime};
 use crate::invariant;
 
@@ -92,6 +92,7 @@ pub struct Machine {
     /// The same, in the order in which they were settled.
     settled_order: VecDeque<u64>,
     next: u64,
+    pub(super) identities: BTreeMap<String, Identity>,
     records: Vec<Record>,
     decided: Vec<u64>,
 }
@@ -99,7 +100,14 @@ pub struct Machine {
 impl Machine {
     /// Applies a record, new or from the log.
     pub fn apply(&mut self, record: Record, at: Moment) {
-        let Record { number, begun_at, timeout, joined, commits, is_settled, owner } = record;
+        if let Some(identity) = record.identity {
+            match identity.is_forgotten {
+                true => self.identities.remove(&identity.name),
+                false => self.identities.insert(identity.name.clone(), identity),
+            };
+            return;
+        }
+        let Record { number, begun_at, timeout, joined, commits, is_settled, owner, .. } = record;
         self.next = self.next.max(number + 1);
         if is_settled {
             if let Some(settled) = self.unsettled.remove(&number) {
@@ -143,7 +151,7 @@ impl Machine {
         }
     }
 
-    fn write(&mut self, record: Record, at: Moment) {
+    pub(super) fn write(&mut self, record: Record, at: Moment) {
         self.apply(record.clone(), at);
         self.records.push(record);
     }
@@ -196,6 +204,20 @@ impl Machine {
     /// Returns the role that began a transaction which is not settled.
     pub fn owner(&self, number: u64) -> Option<&str> {
         self.unsettled.get(&number)?.owner.as_deref()
+    }
+
+    pub(super) fn is_open(&self, number: u64) -> bool {
+        self.unsettled.get(&number).is_some_and(|one| one.commits.is_none())
+    }
+
+    pub(super) fn has_participants(&self, number: u64, wanted: &[Participant]) -> bool {
+        let joined = self.unsettled.get(&number).map(|one| &one.participants);
+        joined.is_some_and(|joined| wanted.iter().all(|one| joined.contains(one)))
+    }
+
+    /// Returns whether there are records to store.
+    pub(super) fn has_records(&self) -> bool {
+        !self.records.is_empty()
     }
 
     /// Adds participants to an open transaction. A settled one counts as not found: no participant is
@@ -301,7 +323,12 @@ impl Machine {
             commits: one.commits,
             is_settled: false,
             owner: one.owner.clone(),
+            identity: None,
         });
-        settled.chain(unsettled).collect()
+        let identities = self
+            .identities
+            .values()
+            .map(|one| Record { identity: Some(one.clone()), ..Record::default() });
+        settled.chain(unsettled).chain(identities).collect()
     }
 }

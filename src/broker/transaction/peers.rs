@@ -1,5 +1,6 @@
 //! Requests of a broker to other brokers about transactions.
 
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
 use super::machine::TransactionError;
@@ -22,6 +23,9 @@ pub trait Peers: Send + Sync {
         address: String,
         request: PeerRequest,
     ) -> BoxFuture<'static, Result<(), TransactionError>>;
+
+    /// Sends a request of `src/broker/peer_call.rs` in the same way.
+    fn call(&self, address: String, body: Bytes) -> BoxFuture<'static, Result<Bytes, String>>;
 
     /// Closes the connections if none was used since the last call.
     fn rest(&self) -> BoxFuture<'static, ()>;

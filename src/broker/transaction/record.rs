@@ -3,9 +3,10 @@
 
 use bytes::Bytes;
 use prost::Message;
+use serde::{Deserialize, Serialize};
 
 /// A topic with messages of a transaction, or a subscription with acknowledgements in it.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, prost::Message)]
 pub struct Participant {
     /// The full name of the topic.
     #[prost(string, tag = "1")]
@@ -38,6 +39,40 @@ pub struct Record {
     /// was off.
     #[prost(string, optional, tag = "7")]
     pub owner: Option<String>,
+    /// If set, the record is about this transactional id instead. From format level 6 on.
+    #[prost(message, optional, tag = "8")]
+    pub identity: Option<Identity>,
+}
+
+/// The state of one of Kafka's transactional ids.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Identity {
+    #[prost(string, tag = "1")]
+    pub name: String,
+    #[prost(int64, tag = "2")]
+    pub producer_id: i64,
+    #[prost(int32, tag = "3")]
+    pub epoch: i32,
+    /// True if the epoch was raised for the producer that had the one before, not to fence it.
+    #[prost(bool, tag = "4")]
+    pub is_continued: bool,
+    /// The time-out of its transactions, in milliseconds.
+    #[prost(uint64, tag = "5")]
+    pub timeout: u64,
+    /// The transaction that the producer has begun and not ended.
+    #[prost(uint64, optional, tag = "6")]
+    pub transaction: Option<u64>,
+    /// The outcome of the last transaction, until the next one begins.
+    #[prost(bool, optional, tag = "7")]
+    pub committed: Option<bool>,
+    /// The role that alone may use the id, if access control is on.
+    #[prost(string, optional, tag = "8")]
+    pub owner: Option<String>,
+    /// The coordinator's wall clock at the last change, in milliseconds since 1970.
+    #[prost(uint64, tag = "9")]
+    pub used_at: u64,
+    #[prost(bool, tag = "10")]
+    pub is_forgotten: bool,
 }
 
 /// An entry of the log.

@@ -62,7 +62,10 @@ impl Broker {
     }
 
     /// Returns a coordinator if this broker should run it.
-    async fn coordinator(&self, number: u64) -> Result<Arc<Coordinator>, TransactionError> {
+    pub(super) async fn coordinator(
+        &self,
+        number: u64,
+    ) -> Result<Arc<Coordinator>, TransactionError> {
         let missing = || TransactionError::Invalid(format!("there is no coordinator {number}"));
         let door = match self.coordinators.known(number) {
             Some(door) => door,

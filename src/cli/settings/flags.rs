@@ -14,6 +14,7 @@ const FLAGS: &[(&str, &str)] = &[
     ("pulsar-port", "pulsar.port"),
     ("http-port", "http.port"),
     ("grpc-port", "grpc.port"),
+    ("kafka-port", "kafka.port"),
     ("advertised", "pulsar.advertised"),
 ];
 /// The same for flags that only a node of a cluster has.

@@ -191,7 +191,7 @@ fn only_this_machine_can_connect_unless_configured_otherwise() {
     assert_eq!(exposed(cluster), [""; 0]);
     assert_eq!(exposed("listen = \"localhost\"\n[http]\nhost = \"::1\""), [""; 0]);
     assert_eq!(exposed("[http]\nhost = \"10.0.0.1\""), ["10.0.0.1:8080"]);
-    let all = ["0.0.0.0:6650", "0.0.0.0:9090", "0.0.0.0:8080", "0.0.0.0:7000"];
+    let all = ["0.0.0.0:6650", "0.0.0.0:9090", "0.0.0.0:9092", "0.0.0.0:8080", "0.0.0.0:7000"];
     assert_eq!(exposed(&format!("listen = \"0.0.0.0\"\n{cluster}")), all);
     assert_eq!(exposed("listen = \"0.0.0.0\""), all[..3]);
     // An address advertised to other machines is of no use if they cannot connect.

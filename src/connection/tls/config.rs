@@ -32,6 +32,8 @@ settings! {
         pub http_port: u16 = 8443,
         /// Port for gRPC clients; 0: none.
         pub grpc_port: u16 = 9091,
+        /// Port for Kafka clients; 0: none.
+        pub kafka_port: u16 = 9093,
     }
 }
 

@@ -138,7 +138,7 @@ fn messages_of(entry: &StoredEntry, preview: usize) -> (Vec<ListedMessage>, usiz
 }
 
 fn decode(entry: &StoredEntry, preview: usize) -> Result<(Vec<ListedMessage>, usize), String> {
-    let parts = split_entry(&entry.client_bytes).map_err(|error| error.to_string())?;
+    let parts = split_entry(&entry.pulsar_bytes()).map_err(|error| error.to_string())?;
     let metadata =
         proto::MessageMetadata::decode(parts.metadata).map_err(|error| error.to_string())?;
     let is_encrypted = !metadata.encryption_keys.is_empty();

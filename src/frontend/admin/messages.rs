@@ -126,7 +126,8 @@ async fn id_by_time(
 /// Returns a stored entry as Pulsar's clients read it.
 fn answer(entry: &StoredEntry) -> Result<Response, Refusal> {
     let unreadable = |reason: String| Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, reason);
-    let parts = split_entry(&entry.client_bytes).map_err(|error| unreadable(error.to_string()))?;
+    let parts =
+        split_entry(&entry.pulsar_bytes()).map_err(|error| unreadable(error.to_string()))?;
     let metadata = proto::MessageMetadata::decode(parts.metadata)
         .map_err(|error| unreadable(error.to_string()))?;
     let is_encrypted = !metadata.encryption_keys.is_empty();

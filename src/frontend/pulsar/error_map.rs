@@ -60,6 +60,7 @@ pub(super) const fn of_publish(error: &PublishError) -> Option<ServerError> {
         PublishError::WrongNumber { .. }
         | PublishError::StaleToken { .. }
         | PublishError::Duplicate
+        | PublishError::OutOfSequence { .. }
         | PublishError::TransactionRefused(_)
         | PublishError::SessionBroken => Some(ServerError::NotAllowedError),
         PublishError::StorageUnavailable | PublishError::OutcomeUnknown(_) => {

@@ -246,6 +246,7 @@ impl TransientTopic {
             sequence_id: entry.sequence_id,
             highest_sequence_id: entry.highest_sequence_id,
             number: 0,
+            index: 0,
             appended: None,
             result: match admitted {
                 false => Err(PublishError::TooManyPending),

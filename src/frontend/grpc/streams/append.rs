@@ -220,7 +220,9 @@ fn refusal_of(error: PublishError) -> Refusal {
         }
         PublishError::TooManyPending => Refusal::limit(message).rejected(),
         // Not used: each call has a producer of its own, which repeats nothing.
-        PublishError::Duplicate | PublishError::Repeated => Refusal::invalid(message).rejected(),
+        PublishError::Duplicate | PublishError::Repeated | PublishError::OutOfSequence { .. } => {
+            Refusal::invalid(message).rejected()
+        }
         PublishError::TopicMoved | PublishError::ProducerClosed | PublishError::SessionBroken => {
             Refusal::not_ready(message).rejected()
         }

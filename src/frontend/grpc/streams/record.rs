@@ -58,7 +58,7 @@ pub(super) fn decode(entry: StoredEntry) -> Result<wire::Record, Refusal> {
     let damaged = |error: &dyn std::fmt::Display| {
         Refusal::storage(format!("entry {position} is no message: {error}"))
     };
-    let parts = split_entry(&entry.client_bytes).map_err(|error| damaged(&error))?;
+    let parts = split_entry(&entry.pulsar_bytes()).map_err(|error| damaged(&error))?;
     let metadata =
         proto::MessageMetadata::decode(parts.metadata.clone()).map_err(|error| damaged(&error))?;
     let is_plain = !entry.is_batch

@@ -50,8 +50,8 @@ fn needs(command: &Command) -> Vec<(Right, Resource)> {
             let all = command.subscription.iter();
             all.flat_map(|one| subscription(&one.topic, &one.subscription)).collect()
         }
-        // Only brokers send these two.
-        Command::EndTxnOnPartition(_) | Command::EndTxnOnSubscription(_) => {
+        // Only brokers send these.
+        Command::PeerCall(_) | Command::EndTxnOnPartition(_) | Command::EndTxnOnSubscription(_) => {
             vec![(Right::Operate, Resource::Cluster)]
         }
         // The coordinator checks who began the transaction.
@@ -105,13 +105,14 @@ fn needs(command: &Command) -> Vec<(Right, Resource)> {
     }
 }
 
-const fn is_about_transaction(command: &Command) -> bool {
+const fn is_between_brokers(command: &Command) -> bool {
     matches!(
         command,
         Command::AddPartitionToTxn(_)
             | Command::AddSubscriptionToTxn(_)
             | Command::EndTxnOnPartition(_)
             | Command::EndTxnOnSubscription(_)
+            | Command::PeerCall(_)
     )
 }
 
@@ -122,7 +123,7 @@ pub(super) async fn admit(connection: &Arc<Connection>, command: &Command) -> bo
     }
     let needs = needs(command);
     let is_node = connection.principal().purpose().is_some();
-    if is_node && !needs.is_empty() && !is_about_transaction(command) {
+    if is_node && !needs.is_empty() && !is_between_brokers(command) {
         let reason = "a node's token is for transactions only".to_owned();
         refuse(connection, command, (ServerError::AuthorizationError, reason));
         return false;
@@ -164,6 +165,7 @@ pub(super) fn refuse(
             let refused = Err((code, reason));
             return connection.answer(&schema::add_response(command.request_id, refused));
         }
+        Command::PeerCall(command) => command.request_id,
         Command::Producer(command) => command.request_id,
         Command::Subscribe(command) => command.request_id,
         Command::GetTopicsOfNamespace(command) => command.request_id,

@@ -6,6 +6,7 @@ mod ack;
 mod connect;
 mod consumer;
 mod message_id;
+mod peer_call;
 mod producer;
 mod schema;
 mod send;
@@ -86,6 +87,7 @@ pub(super) async fn dispatch(
         Command::EndTxnOnSubscription(command) => {
             transactions::end_in_subscription(connection, command).await
         }
+        Command::PeerCall(command) => peer_call::handle(connection, command).await,
         other => Err(ConnectionEnd::Unexpected(other.name())),
     }
 }

@@ -76,6 +76,7 @@ fn outcome(sequence_id: u64, error: Option<PublishError>) -> PublishOutcome {
     let position = Position::new(LedgerId(1), EntryId(sequence_id as i64));
     PublishOutcome {
         number: 0,
+        index: 0,
         appended: None,
         sequence_id,
         highest_sequence_id: None,

@@ -1,0 +1,123 @@
+//! Metadata: brokers, topics and their leaders. It loads no topic. Brokers hold no data, so the leader is the
+//! only replica that clients are told about.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::access::{Resource, Right};
+use crate::broker::BrokerError;
+use crate::broker::kafka::KafkaTopic;
+use crate::frontend::kafka::connection::Call;
+use crate::frontend::kafka::fetch_session::TopicKey;
+use crate::frontend::kafka::lookups::Lookups;
+use crate::frontend::kafka::refusal::{Node, Refusal};
+use crate::kafka_protocol::ErrorCode;
+use crate::kafka_protocol::messages::metadata::*;
+
+pub(super) async fn handle(call: &Call, request: Request) -> Response {
+    describe(call, request).await.unwrap_or_else(|error| {
+        // The response has no error code, and clients would believe an empty one. They ask another broker.
+        call.hang_up(&error);
+        Response::default()
+    })
+}
+
+async fn describe(call: &Call, request: Request) -> Result<Response, BrokerError> {
+    let mut nodes: BTreeMap<_, _> =
+        call.nodes().await?.into_iter().map(|one| (one.id, one)).collect();
+    let mut lookups = Lookups::new(call, Right::Use);
+    let mut response = Response {
+        cluster_id: Some(call.cluster_id().await?),
+        // Every broker does a controller's work.
+        controller_id: call.broker.node_id().await?,
+        ..Response::default()
+    };
+    for (key, topic) in topics(call, &request, &mut lookups).await? {
+        let name = (!key.name.is_empty() || call.version() < 12).then(|| key.name.to_string());
+        let mut answer = MetadataResponseTopic { name, topic_id: key.id, ..Default::default() };
+        match topic {
+            Ok(topic) => {
+                answer.name.take_if(|name| name.is_empty());
+                answer.name.get_or_insert_with(|| call.kafka_name(&topic.name));
+                answer.topic_id = topic.id;
+                answer.partitions = partitions(&topic, &mut lookups, &mut nodes).await;
+            }
+            Err(Refusal { code: ErrorCode::NOT_LEADER_OR_FOLLOWER, .. }) => {
+                answer.error_code = ErrorCode::LEADER_NOT_AVAILABLE;
+            }
+            Err(refusal) => answer.error_code = refusal.code,
+        }
+        response.topics.push(answer);
+    }
+    for Node { id, host, port } in nodes.into_values() {
+        response.brokers.push(MetadataResponseBroker { node_id: id, host, port, rack: None });
+    }
+    Ok(response)
+}
+
+/// Returns the topics that a request names, or all that the client may see.
+async fn topics(
+    call: &Call,
+    request: &Request,
+    lookups: &mut Lookups<'_>,
+) -> Result<Vec<(TopicKey, Result<KafkaTopic, Refusal>)>, BrokerError> {
+    let named = request.topics.as_ref().filter(|named| call.version() > 0 || !named.is_empty());
+    let Some(named) = named else {
+        let all = call.broker.kafka_topics(&call.namespace).await?.into_iter();
+        let all = all.filter(|topic| call.may(Right::Use, &Resource::Topic(topic.name.clone())));
+        return Ok(all.map(|topic| (TopicKey::new("", topic.id), Ok(topic))).collect());
+    };
+    let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
+    for MetadataRequestTopic { topic_id, name } in named {
+        let key = match name.as_deref().filter(|name| !name.is_empty()) {
+            Some(name) => TopicKey::named(name),
+            None => TopicKey::new("", *topic_id),
+        };
+        if seen.insert(key.clone()) {
+            let topic = match lookups.topic(&key).await {
+                Err(Refusal { code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, .. }) => {
+                    Box::pin(create(call, &key.name, request.allow_auto_topic_creation)).await
+                }
+                topic => topic,
+            };
+            found.push((key, topic));
+        }
+    }
+    Ok(found)
+}
+
+/// Creates a topic on its first use, if the client and the namespace want that.
+async fn create(call: &Call, name: &str, is_wanted: bool) -> Result<KafkaTopic, Refusal> {
+    let name = call.new_topic_name(name)?;
+    let partitions = call.broker.partitions_on_first_use(name.namespace()).filter(|_| is_wanted);
+    let partitions = partitions.ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
+    match call.broker.create_kafka_topic(&name, partitions.unwrap_or(call.config.partitions)).await
+    {
+        Ok(()) | Err(BrokerError::TopicExists(_)) => Ok(call.broker.kafka_topic(&name).await?),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Returns the partitions of a topic, and adds their leaders to `nodes`.
+async fn partitions(
+    topic: &KafkaTopic,
+    lookups: &mut Lookups<'_>,
+    nodes: &mut BTreeMap<i32, Node>,
+) -> Vec<MetadataResponsePartition> {
+    let mut partitions = Vec::new();
+    while let Some(name) = topic.partition(partitions.len() as i32) {
+        let mut answer = MetadataResponsePartition {
+            partition_index: partitions.len() as i32,
+            ..Default::default()
+        };
+        match lookups.leader(&name).await {
+            Some((node, epoch)) => {
+                (answer.leader_id, answer.leader_epoch) = (node.id, epoch);
+                (answer.replica_nodes, answer.isr_nodes) = (vec![node.id], vec![node.id]);
+                nodes.insert(node.id, node);
+            }
+            None => (answer.leader_id, answer.error_code) = (-1, ErrorCode::LEADER_NOT_AVAILABLE),
+        }
+        partitions.push(answer);
+    }
+    partitions
+}

@@ -1,0 +1,48 @@
+//! Starts and stops the front end.
+
+use std::sync::Arc;
+
+use super::config::KafkaConfig;
+use super::connection::Shared;
+use super::serve::serve;
+use crate::broker::Broker;
+use crate::connection::Connections;
+use crate::runtime::{Listener, Runtime, Shutdown, Task};
+
+/// Connections, half of them from one address. At the limit a new one replaces one that has only
+/// negotiated, or is refused.
+const CONNECTIONS_MAX: usize = 10_000;
+
+/// A running Kafka front end. Dropping it does not stop it.
+pub struct KafkaFrontend {
+    local_address: String,
+    stop: Shutdown,
+    serving: Task<()>,
+}
+
+impl KafkaFrontend {
+    pub fn start(runtime: &Runtime, broker: Broker, config: KafkaConfig, port: Listener) -> Self {
+        let connections =
+            Connections::new("Kafka", runtime, CONNECTIONS_MAX, config.budget.clone());
+        let shared = Arc::new(Shared::new(runtime.clone(), broker, config));
+        let (local_address, stop) = (port.local_address(), Shutdown::new());
+        let signal = stop.signal();
+        let serving = runtime.tasks.spawn("kafka-listener", async move {
+            let serve = |accepted, open| serve(Arc::clone(&shared), accepted, open);
+            connections.serve(port, signal, serve).await;
+        });
+        Self { local_address, stop, serving }
+    }
+
+    /// Returns the bound address, `host:port`.
+    pub fn local_address(&self) -> &str {
+        &self.local_address
+    }
+
+    /// Stops listening and closes every connection.
+    pub async fn stop(self) {
+        self.stop.trigger();
+        // A cancelled task has stopped too.
+        let _ = self.serving.await;
+    }
+}
