@@ -165,6 +165,11 @@ impl TopicRegistry {
         logs.map(|(bundle, _)| bundle.clone()).collect()
     }
 
+    /// Returns the epoch under which this broker has acquired a bundle.
+    pub(super) fn epoch(&self, bundle: &Bundle) -> Option<u64> {
+        self.lock().acquired.get(bundle).copied()
+    }
+
     /// Closes the topics and the log of a released bundle.
     pub(super) async fn close(&self, bundle: &Bundle) {
         self.close_topics(bundle).await;

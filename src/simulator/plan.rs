@@ -431,7 +431,7 @@ impl Plan {
             ("ledger-directories", self.ledger_directories.to_string()),
             ("journal-directories", self.journal_directories.to_string()),
             ("burst", self.publish_burst.to_string()),
-            ("level", self.old_level.unwrap_or(FormatLevel::NEWEST).number().to_string()),
+            ("level", self.old_level.unwrap_or(self.formats.writes).number().to_string()),
             ("ledgers", self.workloads.contains(&Workload::Ledgers).to_string()),
             ("keys", self.workloads.contains(&Workload::Keys).to_string()),
             ("tables", self.workloads.contains(&Workload::Tables).to_string()),

@@ -65,7 +65,8 @@ impl NumberedLog {
         self.shared.share().is_none_or(|share| share.wakefulness.lock().touch())
     }
 
-    fn check_open(&self) -> Result<(), NumberedError> {
+    /// Fails once this broker has given the log up.
+    pub fn check_open(&self) -> Result<(), NumberedError> {
         self.keep_awake();
         match self.shared.record.closed.load(Ordering::Acquire) {
             true => Err(ManagedLedgerError::Fenced.into()),
@@ -168,7 +169,10 @@ impl NumberedLog {
     }
 
     /// Ends the log here if the record belongs to a new owner.
-    fn check_owner(&self, changed: Result<(), NumberedError>) -> Result<(), NumberedError> {
+    pub(super) fn check_owner(
+        &self,
+        changed: Result<(), NumberedError>,
+    ) -> Result<(), NumberedError> {
         if changed == Err(NumberedError::Ledger(ManagedLedgerError::Fenced)) {
             self.shared.record_lost();
         }
