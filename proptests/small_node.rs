@@ -10,6 +10,7 @@ pub fn small_node(data: PathBuf) -> NodeConfig {
         pulsar: Endpoint::with_port(0),
         http: Endpoint::with_port(0),
         grpc: Endpoint::with_port(0),
+        kafka: Endpoint::with_port(0),
         bookie: BookieConfig {
             journal_file_bytes: 4 * 1024 * 1024,
             write_cache_bytes: 4 * 1024 * 1024,

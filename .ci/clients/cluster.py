@@ -39,11 +39,12 @@ def wait_for_ready(process, words_of_failure):
 class ClusterNode:
     """One node: it can be killed, stopped in order, and started again from its configuration file."""
 
-    def __init__(self, number, process_id, pulsar, http, folder):
+    def __init__(self, number, process_id, pulsar, http, folder, kafka_address=None):
         self.number = number
         self.process_id = process_id
         self.pulsar = pulsar
         self.http = self.admin_url = http
+        self.kafka_address = kafka_address
         self.folder = pathlib.Path(folder)
         self.process = None
 
@@ -105,6 +106,10 @@ class LocalCluster:
     def service_url(self):
         return "pulsar://" + ",".join(node.pulsar.removeprefix("pulsar://") for node in self.nodes)
 
+    @property
+    def kafka_address(self):
+        return ",".join(node.kafka_address for node in self.nodes)
+
     def __enter__(self):
         command = [BINARY, "cluster", "local", "--nodes", str(self.count), "--data", str(self.folder)]
         self.process = subprocess.Popen(
@@ -113,8 +118,8 @@ class LocalCluster:
         for line in lines:
             words = line.split()
             if words and words[0].isdigit():
-                number, process_id, pulsar, http, _rpc, folder = words
-                self.nodes.append(ClusterNode(int(number), int(process_id), pulsar, http, folder))
+                number, process_id, pulsar, http, kafka, _rpc, folder = words
+                self.nodes.append(ClusterNode(int(number), int(process_id), pulsar, http, folder, kafka))
         assert len(self.nodes) == self.count, lines
         return self
 

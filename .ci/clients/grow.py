@@ -62,6 +62,9 @@ port = {node.ports[1]}
 [grpc]
 host = "127.0.0.1"
 port = {node.ports[2]}
+[kafka]
+host = "127.0.0.1"
+port = 0
 """)
 
     def add_member(self, node):

@@ -37,6 +37,7 @@ class Node:
         self.pulsar_port = pulsar_port or free_port()
         self.http_port = http_port or free_port()
         self.grpc_port = grpc_port or free_port()
+        self.kafka_port = free_port()
         self.options = options
         self.process = None
 
@@ -52,11 +53,15 @@ class Node:
     def grpc_address(self):
         return f"127.0.0.1:{self.grpc_port}"
 
+    @property
+    def kafka_address(self):
+        return f"127.0.0.1:{self.kafka_port}"
+
     def start(self):
         command = [
             BINARY, "standalone", "--data", str(self.folder),
             "--pulsar-port", str(self.pulsar_port), "--http-port", str(self.http_port),
-            "--grpc-port", str(self.grpc_port), *self.options,
+            "--grpc-port", str(self.grpc_port), "--kafka-port", str(self.kafka_port), *self.options,
         ]
         self.log = open(f"{self.folder}.log", "ab")
         self.process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=self.log, text=True)

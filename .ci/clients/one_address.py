@@ -240,6 +240,7 @@ client_authorities = "{folder}/authority.pem"
 pulsar_port = {ports[-1]}
 http_port = 0
 grpc_port = 0
+kafka_port = 0
 [nodes]
 certificate = "{folder}/node.pem"
 key = "{folder}/node.key"

@@ -114,12 +114,13 @@ fn addresses(cluster: &mut LocalCluster) -> String {
                 process,
                 format!("pulsar://{}", layout.pulsar_address()),
                 layout.http_url(),
+                layout.kafka_address(),
                 layout.rpc_address(),
                 layout.folder.display().to_string(),
             ]
         })
         .collect();
-    table(&["node", "process", "pulsar", "http", "rpc", "folder"], &rows)
+    table(&["node", "process", "pulsar", "http", "kafka", "rpc", "folder"], &rows)
 }
 
 #[cfg(test)]

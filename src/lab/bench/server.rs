@@ -30,6 +30,8 @@ const STANDALONE: &[&str] = &[
     "0",
     "--grpc-port",
     "0",
+    "--kafka-port",
+    "0",
 ];
 /// Maximum lines kept while waiting for `ready`.
 const LINES_MAX: usize = 64;
@@ -97,6 +99,7 @@ impl Server {
         let mut command = this_binary()?;
         command.args(STANDALONE).arg("--secure").env("SEAWALL_TLS_PULSAR_PORT", port.to_string());
         command.env("SEAWALL_TLS_HTTP_PORT", "0").env("SEAWALL_TLS_GRPC_PORT", "0");
+        command.env("SEAWALL_TLS_KAFKA_PORT", "0");
         let mut server = Self::start_command(command, Side::Seawall, data)?;
         let read = |name: &str| {
             let path = data.join("security").join(name);

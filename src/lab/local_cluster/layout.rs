@@ -11,10 +11,10 @@ use crate::runtime::real;
 
 /// All nodes listen on this address only.
 pub const HOST: &str = "127.0.0.1";
-/// Ports of the first node, if the ports for all nodes are free.
-const USUAL_PORTS: Ports = [7000, 6650, 8080, 9090];
-/// Node-to-node, Pulsar, HTTP and gRPC port.
-type Ports = [u16; 4];
+/// Ports of the first node, if the ports for all nodes are free. Kafka's 9092 is the third gRPC port.
+const USUAL_PORTS: Ports = [7000, 6650, 8080, 9090, 19092];
+/// Node-to-node, Pulsar, HTTP, gRPC and Kafka port.
+type Ports = [u16; 5];
 /// Number of members of the metadata group.
 const GROUP: usize = 3;
 /// Configuration file in a node's directory.
@@ -31,6 +31,7 @@ pub struct NodeLayout {
     pub pulsar: u16,
     pub http: u16,
     pub grpc: u16,
+    pub kafka: u16,
 }
 
 #[derive(Clone, Debug)]
@@ -51,6 +52,11 @@ impl NodeLayout {
     /// Returns `host:port` of the Pulsar port.
     pub fn pulsar_address(&self) -> String {
         format!("{HOST}:{}", self.pulsar)
+    }
+
+    /// Returns `host:port` of the Kafka port.
+    pub fn kafka_address(&self) -> String {
+        format!("{HOST}:{}", self.kafka)
     }
 
     /// Returns `host:port` of the node-to-node port.
@@ -78,8 +84,9 @@ impl NodeLayout {
         self.folder.join("data")
     }
 
-    fn at(folder: &Path, number: usize, [rpc, pulsar, http, grpc]: Ports) -> Self {
-        Self { number, folder: folder.join(format!("node-{number}")), rpc, pulsar, http, grpc }
+    fn at(folder: &Path, number: usize, [rpc, pulsar, http, grpc, kafka]: Ports) -> Self {
+        let folder = folder.join(format!("node-{number}"));
+        Self { number, folder, rpc, pulsar, http, grpc, kafka }
     }
 }
 
@@ -87,7 +94,7 @@ impl Layout {
     /// Returns the existing cluster in a directory, or the layout of a new one. Writes nothing.
     pub fn of_folder(folder: &Path, nodes: usize) -> Result<Self, ClusterError> {
         let mut found = Vec::new();
-        while let Some(ports) = ports_of(&NodeLayout::at(folder, found.len() + 1, [0; 4]).file()) {
+        while let Some(ports) = ports_of(&NodeLayout::at(folder, found.len() + 1, [0; 5]).file()) {
             found.push(NodeLayout::at(folder, found.len() + 1, ports));
         }
         if found.is_empty() {
@@ -113,7 +120,7 @@ impl Layout {
                 usual(number)
             } else {
                 let port = || free(None).map_err(ClusterError::io("a free port"));
-                [port()?, port()?, port()?, port()?]
+                [port()?, port()?, port()?, port()?, port()?]
             };
             layout.nodes.push(NodeLayout::at(folder, number, ports));
         }
@@ -207,6 +214,7 @@ impl Layout {
                 ]),
             ),
             ("grpc", section(vec![("host", text(HOST)), ("port", port(node.grpc))])),
+            ("kafka", section(vec![("host", text(HOST)), ("port", port(node.kafka))])),
             ("metadata", section(metadata)),
             (
                 "replication",
@@ -230,7 +238,9 @@ fn ports_of(file: &Path) -> Option<Ports> {
         let port = table.get(section)?.get("port")?.as_integer()?;
         u16::try_from(port).ok()
     };
-    Some([port("rpc")?, port("pulsar")?, port("http")?, port("grpc")?])
+    // Older versions wrote no Kafka port.
+    let kafka = port("kafka").or_else(|| real::free_port(HOST, None).ok())?;
+    Some([port("rpc")?, port("pulsar")?, port("http")?, port("grpc")?, kafka])
 }
 
 #[cfg(test)]
@@ -249,7 +259,11 @@ mod tests {
         layout.write(direct, &Table::new()).unwrap();
         let again = Layout::of_folder(&folder, 3).unwrap();
         let ports = |layout: &Layout| -> Vec<Ports> {
-            layout.nodes.iter().map(|node| [node.rpc, node.pulsar, node.http, node.grpc]).collect()
+            layout
+                .nodes
+                .iter()
+                .map(|node| [node.rpc, node.pulsar, node.http, node.grpc, node.kafka])
+                .collect()
         };
         assert_eq!(ports(&layout), ports(&again));
         let other = Layout::of_folder(&folder, 2).unwrap_err();
