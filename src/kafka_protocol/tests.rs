@@ -102,7 +102,7 @@ proptest! {
         let mut damaged = set.to_vec();
         damaged[16 + place.index(set.len() - 16)] ^= 0x41;
         let damaged = Bytes::from(damaged);
-        prop_assert!(Batch::of_producer(damaged.clone(), |_| {}).is_err(), "the batch is read as written");
+        prop_assert!(Batch::of_producer(damaged.clone(), |_| {}).is_err(), "damage passes");
         // A client can send the same with a correct checksum.
         let records = Batch::of_stored(damaged.slice(16..)).and_then(|batch| batch.records());
         let _ = records.map(|records| records.iter().count());

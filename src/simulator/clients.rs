@@ -410,7 +410,8 @@ impl<S: Stage> Clients<S> {
         outcome.recovered_after = Some(self.stage.now() - begun - settled);
         // Takes longer, because abandoned transactions end only after their time-outs.
         self.read_transfers().await?;
-        self.finish_features().await
+        self.finish_features().await?;
+        self.finish_kafka().await
     }
 
     /// Waits until every subscription has received every committed message.

@@ -9,6 +9,7 @@ use std::time::Duration;
 use serde::Deserialize;
 
 use super::feature_history::FeatureHistory;
+use super::kafka_history::KafkaHistory;
 use super::guest_history::GuestHistory;
 use super::ledger_history::LedgerTrial;
 use super::metadata_history::MetadataHistory;
@@ -202,6 +203,7 @@ pub struct History {
     pub streams: StreamHistory,
     pub tables: TableHistory,
     pub transfers: TransferHistory,
+    pub kafka: KafkaHistory,
     pub guests: GuestHistory,
     pub features: FeatureHistory,
     /// The most by which faults put the wall clock of a broker ahead.

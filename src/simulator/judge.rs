@@ -4,7 +4,7 @@ use std::future::Future;
 
 use super::checkers::{
     CONSENSUS_CHECKERS, ClusterState, FEATURE_CHECKERS, Finding, GUEST_CHECKERS, HISTORY_CHECKERS,
-    LEDGER_CHECKERS, METADATA_CHECKERS, NEVER_EARLY, ORDER_PER_KEY, PROMISE_CHECKERS,
+    KAFKA_CHECKERS, LEDGER_CHECKERS, METADATA_CHECKERS, NEVER_EARLY, ORDER_PER_KEY, PROMISE_CHECKERS,
     STREAM_CHECKERS, StateChecker, TABLE_CHECKERS, TRANSFER_CHECKERS,
 };
 use super::clients::{Clients, Outcome, Stage};
@@ -75,6 +75,8 @@ impl<S: Stage> Clients<S> {
         let checkers =
             checkers.chain(tables).chain(transfers).chain(guests).chain(keys).chain(delays);
         outcome.findings.extend(checkers.map(|checker| checker.check(&history)));
+        let kafka = KAFKA_CHECKERS.iter().filter(|_| !history.kafka.logs.is_empty());
+        outcome.findings.extend(kafka.map(|checker| checker.check(&history)));
         let features = FEATURE_CHECKERS.iter().filter(|_| history.features.is_complete);
         // Faults can keep one of these small clients from doing anything in a run.
         let findings = features.map(|checker| checker.check(&history));

@@ -25,6 +25,8 @@ pub mod guest_history;
 /// The recorded actions and observations of clients.
 pub mod history;
 mod judge;
+mod kafka_clients;
+pub mod kafka_history;
 /// The recorded history of direct clients of ledgers.
 pub mod ledger_history;
 /// Recovery times and their baseline.

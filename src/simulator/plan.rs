@@ -42,6 +42,8 @@ const TRANSFERS_PERCENT: u64 = 25;
 const GUESTS_PERCENT: u64 = 20;
 /// Share of swarm seeds with clients that use one feature each.
 const FEATURES_PERCENT: u64 = 20;
+/// Share of swarm seeds with Kafka's clients.
+const KAFKA_PERCENT: u64 = 20;
 /// Share of swarm seeds with direct clients of ledgers.
 const LEDGERS_PERCENT: u64 = 25;
 /// Share of the seeds without newer features whose nodes have an older format level.
@@ -226,7 +228,7 @@ impl Plan {
     /// Returns the plan with nothing left out.
     fn whole(spec: &RunSpec) -> Self {
         let mut plan = Self::drawn(spec);
-        let newer = [Workload::Keys, Workload::Tables, Workload::Transfers, Workload::Features];
+        let newer = [Workload::Keys, Workload::Tables, Workload::Transfers, Workload::Features, Workload::Kafka];
         if newer.iter().any(|one| plan.workloads.contains(one))
             || !spec.versions.are_newest()
             || plan.sharing.is_some()
@@ -307,6 +309,11 @@ impl Plan {
                         topology == Topology::Swarm
                             && spec.versions.are_newest()
                             && draw.chance("features", FEATURES_PERCENT)
+                    }
+                    Workload::Kafka => {
+                        topology == Topology::Swarm
+                            && spec.versions.are_newest()
+                            && draw.chance("kafka", KAFKA_PERCENT)
                     }
                     _ => true,
                 })
@@ -405,6 +412,7 @@ impl Plan {
         "transfers",
         "guests",
         "features",
+        "kafka",
         "failover",
         "sharing",
         "tls",
@@ -438,6 +446,7 @@ impl Plan {
             ("transfers", self.workloads.contains(&Workload::Transfers).to_string()),
             ("guests", self.workloads.contains(&Workload::Guests).to_string()),
             ("features", self.workloads.contains(&Workload::Features).to_string()),
+            ("kafka", self.workloads.contains(&Workload::Kafka).to_string()),
             ("failover", self.fails_over.to_string()),
             ("sharing", self.sharing.is_some().to_string()),
             ("tls", self.has_tls().to_string()),

@@ -157,6 +157,9 @@ pub(super) async fn run(world: World, plan: Arc<Plan>, history: SharedHistory) -
         let broker = run.serving().iter().find_map(|node| node.broker().cloned());
         started = run.clients.start_features(broker).await;
     }
+    if started.is_ok() {
+        started = run.clients.start_kafka().await;
+    }
     if let Err(detail) = started {
         outcome.fail("P6", "set_up", detail);
         return outcome;

@@ -64,10 +64,12 @@ pub enum Workload {
     Guests,
     /// Deduplication, access modes, expiry, seeks, dead letters and more; in some swarms only
     Features,
+    /// Kafka's producers, groups and transactions, and Pulsar's clients on their topic; in some swarms only
+    Kafka,
 }
 
 impl Workload {
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::Messages,
         Self::Rewind,
         Self::Damage,
@@ -80,6 +82,7 @@ impl Workload {
         Self::Transfers,
         Self::Guests,
         Self::Features,
+        Self::Kafka,
     ];
 }
 

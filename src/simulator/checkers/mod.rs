@@ -20,6 +20,8 @@ mod exclusive_access;
 mod expiry;
 mod finding;
 mod full_replication;
+mod kafka_groups;
+mod kafka_log;
 mod key_ranges;
 mod keys;
 mod leader_completeness;
@@ -170,6 +172,19 @@ pub const TABLE_CHECKERS: &[HistoryChecker] =
 /// Checkers of transactions.
 pub const TRANSFER_CHECKERS: &[HistoryChecker] =
     &[HistoryChecker::new("transfers", "P9", transfers::transfers)];
+
+/// Checkers of what Kafka's clients observed.
+pub const KAFKA_CHECKERS: &[HistoryChecker] = &[
+    HistoryChecker::new("records_are_kept", "P1", kafka_log::records_are_kept),
+    HistoryChecker::new("offsets_are_stable", "P2", kafka_log::offsets_are_stable),
+    HistoryChecker::new("protocols_agree", "P2", kafka_log::protocols_agree),
+    HistoryChecker::new("idempotence", "P3", kafka_log::idempotence),
+    HistoryChecker::new("found_by_time", "P4", kafka_log::found_by_time),
+    HistoryChecker::new("leader_epochs_rise", "P5", kafka_log::leader_epochs_rise),
+    HistoryChecker::new("atomic_transactions", "P9", kafka_log::atomic_transactions),
+    HistoryChecker::new("one_owner", "P5", kafka_groups::one_owner),
+    HistoryChecker::new("commits_never_go_back", "P4", kafka_groups::commits_never_go_back),
+];
 
 /// Checkers of clusters with access control.
 pub const GUEST_CHECKERS: &[HistoryChecker] =

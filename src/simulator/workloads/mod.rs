@@ -7,6 +7,7 @@ mod drain;
 mod features;
 mod guests;
 mod join;
+mod kafka;
 mod ledgers;
 mod publish;
 mod quiet_topics;
@@ -26,6 +27,7 @@ pub use features::{
 };
 pub use guests::{TOKEN_KEY, access_for_guests, change_permission, revoke_tokens, visit};
 pub use join::{JOINERS, join};
+pub use kafka::{KAFKA_CLIENTS, KafkaClient, KafkaStep};
 pub use ledgers::use_ledgers;
 pub use publish::{check_writable, publish};
 pub use quiet_topics::{read_quiet_topic, visit_quiet_topic};
