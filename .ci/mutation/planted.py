@@ -24,6 +24,8 @@ JOBS = int(os.environ.get("SEAWALL_JOBS", os.cpu_count()))
 SECONDS_MAX = 600  # of processor time for one run of tests: a bug may make them endless
 ALL_TESTS = "all tests pass with no bug awake"
 SCORE_SEEDS = 300
+# What a row may name in place of a topology.
+CAMPAIGNS = {"kafka": ["--topology", "swarm", "--with", "kafka=true", "--workload", "kafka"]}
 PROPERTY_SEEDS = 12  # random cases differ by seed, and some bugs need several hundred
 
 
@@ -162,7 +164,8 @@ def hunt_with_tests(built, kind, tests, bug):
 
 def hunt_with_seeds(built, topology, seeds, bug):
     """Returns the first seed that breaks a promise, with the promise, or None."""
-    command = [built["planted"], "--log", "off", "sim", "run", "-o", "json", "--jobs", "1", "--topology", topology, "--seeds", f"0..{seeds}"]
+    command = [built["planted"], "--log", "off", "sim", "run", "-o", "json", "--jobs", "1", "--seeds", f"0..{seeds}",
+               *CAMPAIGNS.get(topology, ["--topology", topology])]
     child = subprocess.Popen(command, cwd=COPY, env=dict(os.environ, SEAWALL_PLANTED=bug), text=True,
                              stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, start_new_session=True)
     try:

@@ -121,10 +121,13 @@ impl Check<'_> {
             taken.push((section, address));
         }
         let tls = &self.config.tls;
+        let is_kafka_chosen = tls.kafka_port != NodeConfig::default().tls.kafka_port;
         let ports = [
             ("pulsar_port", tls.pulsar_port),
             ("http_port", tls.http_port),
             ("grpc_port", tls.grpc_port),
+            // Its default gives way if it is taken.
+            ("kafka_port", if is_kafka_chosen { tls.kafka_port } else { 0 }),
         ];
         for (index, (name, port)) in ports.into_iter().enumerate() {
             let is_used = tls.is_enabled() && port > 0;

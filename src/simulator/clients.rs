@@ -20,7 +20,7 @@ use super::workloads::{
     receive_unacknowledged, revoke_tokens, rewind, setup_topic, use_registers, visit,
     watch_registers, write_stream, write_table,
 };
-use crate::broker::{DispatchMode, SubscriptionType};
+use crate::broker::SubscriptionType;
 use crate::runtime::{Runtime, Shutdown, Task};
 
 /// Writers of the stream: they are in each other's way.
@@ -244,11 +244,11 @@ impl<S: Stage> Clients<S> {
                 self.start_writer("publish", |context| publish(context, topic, number));
             }
             let drained = self.history.lock().drained();
-            let consumers = |kind: SubscriptionType| match kind.dispatch_mode() {
-                DispatchMode::OneActive if kind == SubscriptionType::Exclusive => 1,
-                DispatchMode::OneActive => FAILOVER_CONSUMERS,
-                DispatchMode::InTurns => self.plan.shared_consumers as usize,
-                DispatchMode::ByKey => KEY_CONSUMERS,
+            let consumers = |kind: SubscriptionType| match kind {
+                SubscriptionType::Exclusive => 1,
+                SubscriptionType::Failover => FAILOVER_CONSUMERS,
+                SubscriptionType::KeyShared => KEY_CONSUMERS,
+                _ => self.plan.shared_consumers as usize,
             };
             let roles = drained.into_iter().flat_map(|one| repeat_n(one, consumers(one.1)));
             for (subscription, subscription_type) in roles.collect::<Vec<_>>() {

@@ -9,8 +9,8 @@ use std::time::Duration;
 use serde::Deserialize;
 
 use super::feature_history::FeatureHistory;
-use super::kafka_history::KafkaHistory;
 use super::guest_history::GuestHistory;
+use super::kafka_history::KafkaHistory;
 use super::ledger_history::LedgerTrial;
 use super::metadata_history::MetadataHistory;
 use super::promises::NodePromises;

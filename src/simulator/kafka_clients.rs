@@ -32,6 +32,8 @@ impl<S: Stage> Clients<S> {
         let until = self.stage.now() + SETUP_LIMIT;
         let attempt = |context: WorkloadContext| step.take(context);
         let done = self.until_done("kafka step", until, attempt).await;
-        done.map_err(|why| format!("Kafka's step {step:?}: {}", why.as_deref().unwrap_or("timed out")))
+        done.map_err(|why| {
+            format!("Kafka's step {step:?}: {}", why.as_deref().unwrap_or("timed out"))
+        })
     }
 }

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use super::bundle_log_marks::BUNDLE_LOG_MARKS;
+use super::kafka_marks::KAFKA_MARKS;
 
 #[derive(Clone, Debug)]
 pub struct ListedMark {
@@ -67,7 +68,7 @@ pub(super) const fn hard(why: &'static str, name: &'static str) -> ListedMark {
 }
 
 /// The lists of marks, each sorted by name.
-pub const LISTS: &[&[ListedMark]] = &[GENERAL_MARKS, BUNDLE_LOG_MARKS];
+pub const LISTS: &[&[ListedMark]] = &[GENERAL_MARKS, BUNDLE_LOG_MARKS, KAFKA_MARKS];
 pub static MARKS: LazyLock<Vec<ListedMark>> = LazyLock::new(|| LISTS.concat());
 
 const GENERAL_MARKS: &[ListedMark] = &[

@@ -27,6 +27,7 @@ pub mod history;
 mod judge;
 mod kafka_clients;
 pub mod kafka_history;
+mod kafka_marks;
 /// The recorded history of direct clients of ledgers.
 pub mod ledger_history;
 /// Recovery times and their baseline.

@@ -228,7 +228,13 @@ impl Plan {
     /// Returns the plan with nothing left out.
     fn whole(spec: &RunSpec) -> Self {
         let mut plan = Self::drawn(spec);
-        let newer = [Workload::Keys, Workload::Tables, Workload::Transfers, Workload::Features, Workload::Kafka];
+        let newer = [
+            Workload::Keys,
+            Workload::Tables,
+            Workload::Transfers,
+            Workload::Features,
+            Workload::Kafka,
+        ];
         if newer.iter().any(|one| plan.workloads.contains(one))
             || !spec.versions.are_newest()
             || plan.sharing.is_some()

@@ -145,16 +145,16 @@ fn nodes_take_their_locks_from_the_runtime() {
 
 #[test]
 fn front_ends_do_not_name_each_other() {
-    let names = ["pulsar", "admin", "grpc", "kafka"];
     let mut wrong = Vec::new();
     for (path, text) in rust_files() {
         let mut parts = path.iter().skip(1).map(|part| part.to_string_lossy());
         if parts.next().as_deref() != Some("frontend") {
             continue;
         }
-        let Some(own) = parts.next().filter(|own| names.contains(&own.as_ref())) else { continue };
-        for other in names.iter().filter(|other| **other != own) {
-            if text.contains(&format!("crate::frontend::{other}")) {
+        let Some(own) = parts.next() else { continue };
+        for rest in text.split("crate::frontend::").skip(1) {
+            if !rest.starts_with(own.as_ref()) {
+                let other = rest.lines().next().unwrap_or_default();
                 wrong.push(format!("{} names {other}", path.display()));
             }
         }

@@ -9,8 +9,8 @@ use crate::broker::managed_ledger::{LogEnd, NumberedError, NumberedLog, StoredEn
 use crate::broker::service::Broker;
 use crate::broker::topic::Topic;
 use crate::domain::{TopicName, WallTime};
-use crate::invariant;
 use crate::kafka_protocol::Batch;
+use crate::{invariant, reached};
 
 /// Entries before the last chunk of a message among which its other chunks are sought.
 const CHUNK_DISTANCE_MAX: u64 = 10_000;
@@ -118,6 +118,7 @@ impl Partition {
         // Clients would ask for offsets without records again and again. Not all pass an empty batch.
         let (end, time) = passed;
         if end > fetched.next {
+            reached!("kafka: a fetch ends with offsets without records");
             fetched.push(end - 1, Batch::marker(true, time));
         }
         Ok(fetched)

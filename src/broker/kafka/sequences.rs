@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::broker::messages::{AppendSession, ProducerKey, PublishError, PublishOutcome};
 use crate::domain::Instant;
-use crate::invariant;
 use crate::kafka_protocol::{BatchHeader, ProducerEpoch};
+use crate::{invariant, reached};
 
 /// Batches remembered for each producer; clients have no more in flight.
 const WINDOW: usize = 5;
@@ -151,6 +151,7 @@ impl Sequences {
         if state.pending == 0 {
             (state.appended, state.session) = (state.stored.end(), AppendSession::default());
         } else if state.session.is_broken() {
+            reached!("kafka: a batch follows one that failed");
             return Err(PublishError::SessionBroken);
         }
         state.pending += 1;
@@ -181,6 +182,7 @@ impl Sequences {
             }
             Err(error @ PublishError::Repeated) => {
                 if let Some(offset) = state.stored.offset_of(stamp) {
+                    reached!("kafka: a batch was stored before");
                     (outcome.index, *error) = (offset, PublishError::Duplicate);
                 } else if !state.session.is_broken() {
                     let is_fenced = stamp.producer.epoch < state.stored.0;

@@ -4,7 +4,6 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
-use bytes::Bytes;
 use tokio::sync::oneshot;
 
 use super::command::{
@@ -15,7 +14,7 @@ use crate::broker::error::BrokerError;
 use crate::broker::managed_ledger::{ManagedLedgerError, NumberedLog};
 use crate::broker::messages::{
     AckError, AckRequest, AckType, ConsumerSink, InitialPosition, LastMessage, ProducerKey,
-    ProducerOptions, ProducerSink, Publish, SeekTarget, SkipTo, SubscribeOptions, TransactionAck,
+    ProducerOptions, ProducerSink, SeekTarget, SkipTo, SubscribeOptions, TransactionAck,
 };
 use crate::broker::quota::TenantUse;
 use crate::broker::stats::{ConsumerStats, TopicStats};
@@ -319,22 +318,6 @@ impl Producer {
         prefetch(topic);
         prefetch(&*topic.executor);
         topic.mailbox.prefetch();
-    }
-
-    /// Publishes entries in order and never blocks. Each entry's outcome reaches the sink in order,
-    /// unless the sink is closed first. Over the topic's limit of pending entries the whole call is
-    /// refused with `TooManyPending`.
-    pub fn publish(&self, mut entries: Vec<Publish>) {
-        let topic = &self.inner.topic;
-        let before = topic.pending.fetch_add(entries.len(), Ordering::Relaxed);
-        let admitted = before < topic.pending_max;
-        if !admitted {
-            for entry in &mut entries {
-                entry.client_bytes = Bytes::new();
-            }
-        }
-        let producer = self.inner.key;
-        topic.executor.execute(Command::Publish { producer, entries, admitted });
     }
 
     /// Closes the producer after the outcomes of all pending entries are sent.

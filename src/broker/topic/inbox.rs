@@ -96,6 +96,8 @@ impl Executor for Inbox {
     }
 }
 
+/// Makes the inbox the `WriterEvents` of the topic's ledgers.
+///
 /// Not bounded here: confirmations belong to entries admitted under the topic's limit, and the other
 /// events are rare.
 impl LedgerEvents for Inbox {

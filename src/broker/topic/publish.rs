@@ -3,7 +3,10 @@
 
 use std::sync::atomic::Ordering;
 
+use bytes::Bytes;
+
 use super::command::Command;
+use super::handle::Producer;
 use super::job::Finished;
 use super::message_rules::MessageRules;
 use super::task::TopicTask;
@@ -12,6 +15,24 @@ use crate::broker::managed_ledger::machine::{AppendOutcome, NewEntry};
 use crate::broker::messages::{CloseReason, ProducerKey, Publish, PublishError};
 use crate::broker::topic_state::{StateError, StateName};
 use crate::{invariant, reached};
+
+impl Producer {
+    /// Publishes entries in order and never blocks. Each entry's outcome reaches the sink in order,
+    /// unless the sink is closed first. Over the topic's limit of pending entries the whole call is
+    /// refused with `TooManyPending`.
+    pub fn publish(&self, mut entries: Vec<Publish>) {
+        let topic = &self.inner.topic;
+        let before = topic.pending.fetch_add(entries.len(), Ordering::Relaxed);
+        let admitted = before < topic.pending_max;
+        if !admitted {
+            for entry in &mut entries {
+                entry.client_bytes = Bytes::new();
+            }
+        }
+        let producer = self.inner.key;
+        topic.executor.execute(Command::Publish { producer, entries, admitted });
+    }
+}
 
 impl TopicTask {
     /// Executes a publish or its confirmation on the task of its sender. Returns whether the topic's own task must
@@ -113,6 +134,7 @@ impl TopicTask {
     /// that has happened to it: receipts, new data for consumers, rollover, the loss of the topic.
     pub(super) fn write_log(&mut self) {
         if !self.batch.is_empty() && !self.awaits_idempotence() {
+            // Only entries in transactions and Kafka's batches may wait or be refused here.
             let mut entries = self.take_batch();
             self.judge_sequences(&mut entries);
             self.storing.begin(entries.len(), self.now);

@@ -1,9 +1,9 @@
 //! The move of a topic's values from metadata to the log of its bundle.
 
 use super::TopicState;
-use super::backing::logged;
 use super::error::StateError;
 use super::name::StateName;
+use super::value::logged;
 use crate::broker::bundle_log::Share;
 use crate::broker::managed_ledger::ManagedLedgerError;
 use crate::metadata::{Expect, Pages};

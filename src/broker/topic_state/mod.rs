@@ -3,7 +3,6 @@
 //! Cursors, the numbers of producers, transactions and compaction are stored through this interface,
 //! and know nothing of what is behind it.
 
-mod backing;
 mod error;
 mod format;
 mod import;
@@ -21,8 +20,7 @@ use std::sync::Arc;
 use crate::broker::managed_ledger::BEFORE_ALL;
 use crate::domain::Position;
 use crate::runtime::Mutex;
-use backing::Backing;
-use value::Slot;
+use value::{Backing, Slot};
 
 pub(in crate::broker) use error::StateError;
 pub(in crate::broker) use name::StateName;

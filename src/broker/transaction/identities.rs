@@ -10,6 +10,7 @@ use super::machine::{Machine, Moment, TransactionView};
 use super::record::{Identity, Participant, Record};
 use crate::domain::FormatLevel;
 use crate::kafka_protocol::{ErrorCode, ProducerEpoch};
+use crate::reached;
 
 /// Ids of one coordinator. At the limit a new one replaces one that was not used for [`KEPT_MILLIS`], or is
 /// refused.
@@ -75,6 +76,7 @@ impl Machine {
     fn current(&self, stored: &Identity) -> Identity {
         let mut identity = stored.clone();
         if identity.transaction.take_if(|number| !self.is_open(*number)).is_some() {
+            reached!("kafka: a time-out has fenced a producer");
             identity.committed = Some(false);
             identity.raise(true);
         }
@@ -186,6 +188,7 @@ impl Machine {
             false => identity.producer() == sender.producer,
         };
         if is_sender && identity.committed == Some(commits) {
+            reached!("kafka: the end of a transaction is repeated");
             return Ok((identity.producer(), None));
         }
         identity.check(sender.producer)?;

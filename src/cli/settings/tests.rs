@@ -193,7 +193,7 @@ fn only_this_machine_can_connect_unless_configured_otherwise() {
     assert_eq!(exposed("[http]\nhost = \"10.0.0.1\""), ["10.0.0.1:8080"]);
     let all = ["0.0.0.0:6650", "0.0.0.0:9090", "0.0.0.0:9092", "0.0.0.0:8080", "0.0.0.0:7000"];
     assert_eq!(exposed(&format!("listen = \"0.0.0.0\"\n{cluster}")), all);
-    assert_eq!(exposed("listen = \"0.0.0.0\""), all[..3]);
+    assert_eq!(exposed("listen = \"0.0.0.0\""), all[..4]);
     // An address advertised to other machines is of no use if they cannot connect.
     let advertised = "[pulsar]\nadvertised = \"pulsar://a:6650\"";
     assert!(refusal(advertised).contains("listen = \"127.0.0.1\": other machines cannot connect"));

@@ -52,6 +52,7 @@ struct Route {
     handler: MethodRouter<Arc<AdminState>>,
     /// The domain of the topics in the path, if the path does not say it.
     domain: Option<Domain>,
+    has_own_right: bool,
 }
 
 #[derive(Default)]
@@ -83,7 +84,12 @@ impl Table {
             body: None,
             refusal: None,
         };
-        self.routes.push(Route { endpoint, handler: on(verb.filter, handler), domain: None });
+        self.routes.push(Route {
+            endpoint,
+            handler: on(verb.filter, handler),
+            domain: None,
+            has_own_right: false,
+        });
         self
     }
 
@@ -96,13 +102,17 @@ impl Table {
     }
 
     /// Sets the right that the route added last needs.
-    pub(super) fn needs(self, right: Right) -> Self {
-        self.describe(|endpoint| endpoint.right = right)
+    pub(super) fn needs(mut self, right: Right) -> Self {
+        if let Some(route) = self.routes.last_mut() {
+            (route.endpoint.right, route.has_own_right) = (right, true);
+        }
+        self
     }
 
-    /// Sets the right that all routes of the table need.
+    /// Sets the right of all routes so far that have none of their own.
     pub(super) fn all_need(mut self, right: Right) -> Self {
-        self.routes.iter_mut().for_each(|route| route.endpoint.right = right);
+        let others = self.routes.iter_mut().filter(|route| !route.has_own_right);
+        others.for_each(|route| route.endpoint.right = right);
         self
     }
 
@@ -184,7 +194,8 @@ impl Table {
     /// Returns the router. If access control is on, it checks each request before its handler runs.
     pub(super) fn router(self, state: &Arc<AdminState>) -> Router<Arc<AdminState>> {
         let mut router = Router::new();
-        for Route { endpoint: Endpoint { path, right, .. }, mut handler, domain } in self.routes {
+        for Route { endpoint: Endpoint { path, right, .. }, mut handler, domain, .. } in self.routes
+        {
             if state.config.gate.is_enabled() && right != Right::Public {
                 let check = from_fn_with_state((Arc::clone(state), right), access::check);
                 handler = handler.route_layer(check);

@@ -6,9 +6,8 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 
 use super::close::close_record;
-use super::driver::Input;
+use super::driver::{Input, Turns};
 use super::fence_check::FenceCheck;
-use super::turns::Turns;
 use crate::domain::{EntryId, LedgerId};
 use crate::in_state;
 use crate::ledger::records::Records;

@@ -1,5 +1,5 @@
 //! Writing to an open ledger. `handle` is the writer, `admission` the window of unconfirmed entries,
-//! `machine` decides, `driver` performs the effects, `turns` runs it, `timers` wakes it, `change`
+//! `machine` decides, `driver` performs the effects, `timers` wakes it, `change`
 //! replaces bookies in the record, `close` closes the ledger and `fence_check` checks whether it is
 //! fenced.
 
@@ -13,7 +13,6 @@ mod handle;
 pub mod machine;
 mod observer;
 mod timers;
-mod turns;
 
 pub(super) use driver::start;
 pub use events::WriterEvents;

@@ -5,8 +5,7 @@ use std::sync::{Arc, Weak};
 
 use tokio::sync::Notify;
 
-use super::driver::Input;
-use super::turns::Turns;
+use super::driver::{Input, Turns};
 use crate::domain::{Instant, LedgerId};
 use crate::runtime::{Clock, Mutex, Runtime};
 

@@ -13,7 +13,8 @@ fn is_same_partition(one: &Claim, other: &Claim) -> bool {
 pub(super) fn one_owner(history: &History, finding: &mut Finding) {
     let history = &history.kafka;
     for claim in &history.claims {
-        let is_rival = |other: &Claim| is_same_partition(claim, other) && other.member != claim.member;
+        let is_rival =
+            |other: &Claim| is_same_partition(claim, other) && other.member != claim.member;
         let is_equal = |other: &&Claim| is_rival(other) && other.generation == claim.generation;
         let is_late = |commit: &&Commit| {
             is_rival(&commit.claim)
@@ -36,13 +37,16 @@ pub(super) fn commits_never_go_back(history: &History, finding: &mut Finding) {
     for resumed @ Resumed { claim, asked_at, offset } in &history.kafka.resumed {
         finding.compared += 1;
         let found = commits.get(*offset as usize);
-        let Some(found) = found.filter(|one| is_same_partition(claim, &one.claim) && !one.is_refused) else {
+        let Some(found) =
+            found.filter(|one| is_same_partition(claim, &one.claim) && !one.is_refused)
+        else {
             finding.broken(format!("nobody has committed {resumed:?}"));
             continue;
         };
         // A commit without a response may arrive after later ones of the same member.
         let replaces = |other: &&Commit| {
-            let is_successor = other.claim.member != found.claim.member && other.claim.generation > found.claim.generation;
+            let is_successor = other.claim.member != found.claim.member
+                && other.claim.generation > found.claim.generation;
             is_same_partition(claim, &other.claim)
                 && other.known_at.is_some_and(|at| at < *asked_at)
                 && (is_successor || found.known_at.is_some_and(|at| at <= other.sent_at))

@@ -21,7 +21,10 @@ pub(super) async fn take_part(context: &WorkloadContext, stay: Stay) -> Result<(
     Ok(())
 }
 
-async fn use_connection(context: &WorkloadContext, member: &mut Member) -> Result<(), SessionError> {
+async fn use_connection(
+    context: &WorkloadContext,
+    member: &mut Member,
+) -> Result<(), SessionError> {
     let (mut link, group_id) = (Link::to_group(context, GROUP).await?, GROUP.to_owned());
     while member.take_turn(&mut link).await? {
         let request = heartbeat::Request {
@@ -36,7 +39,9 @@ async fn use_connection(context: &WorkloadContext, member: &mut Member) -> Resul
         };
         match code {
             ErrorCode::UNKNOWN_MEMBER_ID => member.id.clear(),
-            ErrorCode::REBALANCE_IN_PROGRESS | ErrorCode::ILLEGAL_GENERATION | ErrorCode::MEMBER_ID_REQUIRED => {}
+            ErrorCode::REBALANCE_IN_PROGRESS
+            | ErrorCode::ILLEGAL_GENERATION
+            | ErrorCode::MEMBER_ID_REQUIRED => {}
             code => {
                 ok(code)?;
                 // A member that stalls goes on with partitions that it has lost.
@@ -47,13 +52,15 @@ async fn use_connection(context: &WorkloadContext, member: &mut Member) -> Resul
         member.generation = -1;
         member.claims.clear();
     }
-    let request = leave_group::Request { group_id, member_id: member.id.clone(), members: Vec::new() };
+    let request =
+        leave_group::Request { group_id, member_id: member.id.clone(), members: Vec::new() };
     link.call(2, &request).await.map(drop)
 }
 
 /// Takes part in a rebalance.
 async fn join(link: &mut Link<'_>, member: &mut Member) -> Result<ErrorCode, SessionError> {
-    let protocol = join_group::JoinGroupRequestProtocol { name: "bytes".to_owned(), metadata: Bytes::new() };
+    let protocol =
+        join_group::JoinGroupRequestProtocol { name: "bytes".to_owned(), metadata: Bytes::new() };
     let request = join_group::Request {
         group_id: GROUP.to_owned(),
         session_timeout_ms: 6000,
@@ -73,8 +80,12 @@ async fn join(link: &mut Link<'_>, member: &mut Member) -> Result<ErrorCode, Ses
     // Two assignments for one generation are likely to differ.
     let (count, shift) = (joined.members.len(), link.context.runtime.random.below(6) as usize);
     let assignments = joined.members.into_iter().enumerate().map(|(place, one)| {
-        let own = (0..PARTITIONS as u8).filter(|partition| (usize::from(*partition) + shift) % count == place);
-        sync_group::SyncGroupRequestAssignment { member_id: one.member_id, assignment: own.collect() }
+        let own = (0..PARTITIONS as u8)
+            .filter(|partition| (usize::from(*partition) + shift) % count == place);
+        sync_group::SyncGroupRequestAssignment {
+            member_id: one.member_id,
+            assignment: own.collect(),
+        }
     });
     let request = sync_group::Request {
         group_id: GROUP.to_owned(),

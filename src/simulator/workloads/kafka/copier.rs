@@ -108,7 +108,8 @@ impl<'a> Copier<'a> {
         let results = only(self.coordinator.call(3, &request).await?.results_by_topic)?;
         results.results_by_partition.iter().try_for_each(|one| ok(one.partition_error_code))?;
         let (transactional_id, group_id) = (self.name.clone(), self.name.clone());
-        let request = add_offsets_to_txn::Request { transactional_id, producer_id, producer_epoch, group_id };
+        let request =
+            add_offsets_to_txn::Request { transactional_id, producer_id, producer_epoch, group_id };
         ok(self.coordinator.call(4, &request).await?.error_code)
     }
 
@@ -124,8 +125,10 @@ impl<'a> Copier<'a> {
             ..BatchHeader::default()
         };
         for (partition, link) in TARGETS.into_iter().zip(&mut self.targets) {
-            let write = Write { partition, producer, transaction: Some(transaction), ..Write::default() };
-            let writes = originals.iter().map(|&one| Write { original: Some(one), ..write.clone() });
+            let write =
+                Write { partition, producer, transaction: Some(transaction), ..Write::default() };
+            let writes =
+                originals.iter().map(|&one| Write { original: Some(one), ..write.clone() });
             let mut batch = Pending::new(context, header, writes.collect())?;
             batch.request.transactional_id = Some(self.name.clone());
             batch.write(link, producer::VERSION - i16::from(!self.raises)).await?;
@@ -134,7 +137,11 @@ impl<'a> Copier<'a> {
         Ok(transaction)
     }
 
-    async fn stage(&mut self, partition_index: i32, committed_offset: i64) -> Result<(), SessionError> {
+    async fn stage(
+        &mut self,
+        partition_index: i32,
+        committed_offset: i64,
+    ) -> Result<(), SessionError> {
         let partitions = vec![txn_offset_commit::TxnOffsetCommitRequestPartition {
             partition_index,
             committed_offset,
@@ -146,7 +153,11 @@ impl<'a> Copier<'a> {
             group_id: self.name.clone(),
             producer_id: self.producer.id,
             producer_epoch: self.producer.epoch,
-            topics: vec![txn_offset_commit::TxnOffsetCommitRequestTopic { name, partitions, ..Default::default() }],
+            topics: vec![txn_offset_commit::TxnOffsetCommitRequestTopic {
+                name,
+                partitions,
+                ..Default::default()
+            }],
             ..Default::default()
         };
         let response = self.group.call(4 + i16::from(self.raises), &request).await?;
@@ -154,7 +165,11 @@ impl<'a> Copier<'a> {
     }
 
     /// Ends the transaction, and returns the producer for the next one. A response may count as lost.
-    async fn end(&mut self, transaction: usize, committed: bool) -> Result<ProducerEpoch, SessionError> {
+    async fn end(
+        &mut self,
+        transaction: usize,
+        committed: bool,
+    ) -> Result<ProducerEpoch, SessionError> {
         let context = self.group.context;
         let record = |fate| {
             if committed {
@@ -167,7 +182,8 @@ impl<'a> Copier<'a> {
         let version = 4 + i16::from(self.raises);
         record(TransferFate::Unknown);
         let first = self.coordinator.call(version, &request).await.ok();
-        if first.as_ref().is_some_and(|response| response.error_code == ErrorCode::PRODUCER_FENCED) {
+        if first.as_ref().is_some_and(|response| response.error_code == ErrorCode::PRODUCER_FENCED)
+        {
             record(TransferFate::NotCommitted);
         }
         let response = match first.filter(|response| response.error_code == ErrorCode::NONE) {

@@ -82,7 +82,8 @@ impl<'a> Link<'a> {
     }
 
     pub(super) async fn to_any(context: &'a WorkloadContext) -> Result<Self, SessionError> {
-        let hosts: Vec<_> = context.broker.split(',').filter_map(|one| one.split(':').next()).collect();
+        let hosts: Vec<_> =
+            context.broker.split(',').filter_map(|one| one.split(':').next()).collect();
         Self::open(context, hosts[context.runtime.random.below(hosts.len() as u64) as usize]).await
     }
 
@@ -116,7 +117,8 @@ impl<'a> Link<'a> {
         key: &str,
     ) -> Result<Self, SessionError> {
         let coordinator_keys = vec![key.to_owned()];
-        let request = find_coordinator::Request { key_type, coordinator_keys, ..Default::default() };
+        let request =
+            find_coordinator::Request { key_type, coordinator_keys, ..Default::default() };
         let mut link = Self::to_any(context).await?;
         let found = only(link.call(6, &request).await?.coordinators)?;
         ok(found.error_code)?;
@@ -124,7 +126,10 @@ impl<'a> Link<'a> {
     }
 
     /// Connects to the coordinator of a group, sometimes as a client whose heartbeats are held.
-    pub(super) async fn to_group(context: &'a WorkloadContext, group: &str) -> Result<Self, SessionError> {
+    pub(super) async fn to_group(
+        context: &'a WorkloadContext,
+        group: &str,
+    ) -> Result<Self, SessionError> {
         let mut link = Self::to_coordinator(context, 0, group).await?;
         if context.runtime.random.chance(0.3) {
             let request = api_versions::Request {
@@ -137,12 +142,20 @@ impl<'a> Link<'a> {
         Ok(link)
     }
 
-    pub(super) async fn call<A: Api>(&mut self, version: i16, request: &A) -> Result<A::Response, SessionError> {
+    pub(super) async fn call<A: Api>(
+        &mut self,
+        version: i16,
+        request: &A,
+    ) -> Result<A::Response, SessionError> {
         self.send(version, request).await?;
         self.receive::<A>(version).await
     }
 
-    pub(super) async fn send<A: Api>(&mut self, version: i16, request: &A) -> Result<(), SessionError> {
+    pub(super) async fn send<A: Api>(
+        &mut self,
+        version: i16,
+        request: &A,
+    ) -> Result<(), SessionError> {
         self.sent += 1;
         let client_id = "workload".to_owned();
         let header = RequestHeader { key: A::KEY, version, correlation_id: self.sent, client_id };
@@ -150,14 +163,23 @@ impl<'a> Link<'a> {
     }
 
     /// Returns the response to the oldest request without one.
-    pub(super) async fn receive<A: Api>(&mut self, version: i16) -> Result<A::Response, SessionError> {
-        let (id, response) = decode_response::<A>(self.read().await?, version).map_err(violation)?;
+    pub(super) async fn receive<A: Api>(
+        &mut self,
+        version: i16,
+    ) -> Result<A::Response, SessionError> {
+        let (id, response) =
+            decode_response::<A>(self.read().await?, version).map_err(violation)?;
         self.answered += 1;
-        if id == self.answered { Ok(response) } else { Err(violation("responses are out of order")) }
+        if id == self.answered {
+            Ok(response)
+        } else {
+            Err(violation("responses are out of order"))
+        }
     }
 
     async fn write(&mut self, frame: Bytes) -> Result<(), SessionError> {
-        let written = self.context.runtime.clock.timeout(ANSWER_LIMIT, self.stream.write_all(&frame));
+        let written =
+            self.context.runtime.clock.timeout(ANSWER_LIMIT, self.stream.write_all(&frame));
         written.await.map_err(failed)?.map_err(failed)
     }
 

@@ -11,7 +11,7 @@ mod reconciled;
 
 use std::time::Duration;
 
-use futures::future::BoxFuture;
+use futures_util::future::BoxFuture;
 
 use super::{SessionError, WorkloadContext};
 use crate::kafka_protocol::ErrorCode;

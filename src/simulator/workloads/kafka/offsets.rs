@@ -40,7 +40,10 @@ pub(super) async fn committed(link: &mut Link<'_>, group: &str) -> Result<Vec<i6
 }
 
 /// Commits offsets without a member, so that the group is never forgotten and its generations never repeat.
-pub(super) async fn create_group(context: &WorkloadContext, group: &'static str) -> Result<(), SessionError> {
+pub(super) async fn create_group(
+    context: &WorkloadContext,
+    group: &'static str,
+) -> Result<(), SessionError> {
     let mut nobody = Member::new(group, Stay::UntilAlone);
     nobody.hold(context, &Vec::from_iter(0..PARTITIONS));
     nobody.commit(&mut Link::to_group(context, group).await?).await
@@ -114,11 +117,17 @@ impl Member {
             group_id: self.group.to_owned(),
             generation_id_or_member_epoch: self.generation,
             member_id: self.id.clone(),
-            topics: vec![offset_commit::OffsetCommitRequestTopic { name, partitions, ..Default::default() }],
+            topics: vec![offset_commit::OffsetCommitRequestTopic {
+                name,
+                partitions,
+                ..Default::default()
+            }],
             ..Default::default()
         };
         let results = only(link.call(9, &request).await?.topics)?.partitions;
-        for (commit, result) in context.history.lock().kafka.commits[first..].iter_mut().zip(results) {
+        for (commit, result) in
+            context.history.lock().kafka.commits[first..].iter_mut().zip(results)
+        {
             match result.error_code {
                 ErrorCode::ILLEGAL_GENERATION
                 | ErrorCode::UNKNOWN_MEMBER_ID

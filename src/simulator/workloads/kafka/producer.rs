@@ -32,26 +32,36 @@ impl Pending {
         let history = &mut context.history.lock().kafka;
         let writes: Vec<_> = writes.into_iter().map(|write| history.add_write(write)).collect();
         let values: Vec<_> = writes.iter().map(usize::to_string).collect();
-        let records = (0..).zip(&values).zip(&writes).map(|((offset_delta, value), &number)| Record {
-            offset_delta,
-            // They rise on the whole, but often go back.
-            timestamp: (number as u64 + mix(number as u64) % 50) as i64,
-            value: Some(value.as_bytes()),
-            ..Record::default()
-        });
+        let records =
+            (0..).zip(&values).zip(&writes).map(|((offset_delta, value), &number)| Record {
+                offset_delta,
+                // They rise on the whole, but often go back.
+                timestamp: (number as u64 + mix(number as u64) % 50) as i64,
+                value: Some(value.as_bytes()),
+                ..Record::default()
+            });
         let header = BatchHeader { last_offset_delta: writes.len() as u32 - 1, ..header };
         let mut set = BytesMut::new();
-        Batch::of_records(header, &records.collect::<Vec<_>>()).map_err(violation)?.put(0, -1, &mut set);
+        Batch::of_records(header, &records.collect::<Vec<_>>())
+            .map_err(violation)?
+            .put(0, -1, &mut set);
         let topic = produce::TopicProduceData {
             name: TOPIC.to_owned(),
-            partition_data: vec![produce::PartitionProduceData { index, records: Some(set.freeze()) }],
+            partition_data: vec![produce::PartitionProduceData {
+                index,
+                records: Some(set.freeze()),
+            }],
             ..Default::default()
         };
         let request = produce::Request { acks: -1, topic_data: vec![topic], ..Default::default() };
         Ok(Self { request, writes })
     }
 
-    pub(super) async fn write(&self, link: &mut Link<'_>, version: i16) -> Result<(), SessionError> {
+    pub(super) async fn write(
+        &self,
+        link: &mut Link<'_>,
+        version: i16,
+    ) -> Result<(), SessionError> {
         link.send(version, &self.request).await?;
         self.receive(link, version).await
     }
@@ -106,7 +116,11 @@ pub(super) async fn produce(
 }
 
 impl Producer {
-    async fn use_connection(&mut self, context: &WorkloadContext, random: &Random) -> Result<(), SessionError> {
+    async fn use_connection(
+        &mut self,
+        context: &WorkloadContext,
+        random: &Random,
+    ) -> Result<(), SessionError> {
         let mut link = Link::to_leader(context, self.write.partition).await?;
         self.send_last(self.window.len(), &mut link).await?;
         while random.chance(0.9) {

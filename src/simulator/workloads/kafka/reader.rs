@@ -26,12 +26,18 @@ pub(super) struct Cursor {
 }
 
 fn number_of(value: &[u8]) -> Result<usize, SessionError> {
-    String::from_utf8_lossy(value).parse().map_err(|_| violation(format!("a foreign value: {value:?}")))
+    String::from_utf8_lossy(value)
+        .parse()
+        .map_err(|_| violation(format!("a foreign value: {value:?}")))
 }
 
 impl Cursor {
     /// Fetches once, records the response, and moves past it.
-    pub(super) async fn fetch(&mut self, link: &mut Link<'_>, max_wait_ms: i32) -> Result<Read, SessionError> {
+    pub(super) async fn fetch(
+        &mut self,
+        link: &mut Link<'_>,
+        max_wait_ms: i32,
+    ) -> Result<Read, SessionError> {
         let Self { partition, reads_committed, next: from } = *self;
         let sizes = [1, 300, 3000, 1 << 20];
         let wanted = fetch::FetchPartition {
@@ -41,8 +47,11 @@ impl Cursor {
             partition_max_bytes: sizes[link.context.runtime.random.below(4) as usize],
             ..Default::default()
         };
-        let topic =
-            fetch::FetchTopic { topic: TOPIC.to_owned(), partitions: vec![wanted], ..Default::default() };
+        let topic = fetch::FetchTopic {
+            topic: TOPIC.to_owned(),
+            partitions: vec![wanted],
+            ..Default::default()
+        };
         let request = fetch::Request {
             max_wait_ms,
             min_bytes: 1,
@@ -67,8 +76,10 @@ impl Cursor {
         if slots.is_empty() && from < limit {
             return Err(violation(format!("no record at offset {from}, before {limit}")));
         }
-        let (broker, leader_epoch, high_watermark) = (link.host.clone(), link.leader_epoch, data.high_watermark);
-        let read = Read { partition, reads_committed, from, slots, broker, leader_epoch, high_watermark };
+        let (broker, leader_epoch, high_watermark) =
+            (link.host.clone(), link.leader_epoch, data.high_watermark);
+        let read =
+            Read { partition, reads_committed, from, slots, broker, leader_epoch, high_watermark };
         self.next = read.next();
         link.context.history.lock().kafka.reads.push(read.clone());
         Ok(read)
@@ -76,7 +87,11 @@ impl Cursor {
 }
 
 /// Follows a partition from where any reader has got to, and goes back at times.
-pub(super) async fn follow(context: &WorkloadContext, random: &Random, partition: i32) -> Result<(), SessionError> {
+pub(super) async fn follow(
+    context: &WorkloadContext,
+    random: &Random,
+    partition: i32,
+) -> Result<(), SessionError> {
     let mut link = Link::to_leader(context, partition).await?;
     let mut cursor = Cursor { partition, reads_committed: random.chance(0.7), next: 0 };
     while random.chance(0.95) {
@@ -94,10 +109,17 @@ pub(super) async fn follow(context: &WorkloadContext, random: &Random, partition
     Ok(())
 }
 
-async fn offset_at(link: &mut Link<'_>, partition_index: i32, timestamp: i64) -> Result<i64, SessionError> {
+async fn offset_at(
+    link: &mut Link<'_>,
+    partition_index: i32,
+    timestamp: i64,
+) -> Result<i64, SessionError> {
     let current_leader_epoch = link.leader_epoch;
-    let partitions =
-        vec![list_offsets::ListOffsetsPartition { partition_index, current_leader_epoch, timestamp }];
+    let partitions = vec![list_offsets::ListOffsetsPartition {
+        partition_index,
+        current_leader_epoch,
+        timestamp,
+    }];
     let topics = vec![list_offsets::ListOffsetsTopic { name: TOPIC.to_owned(), partitions }];
     let request = list_offsets::Request { replica_id: -1, topics, ..Default::default() };
     let found = only(only(link.call(11, &request).await?.topics)?.partitions)?;
@@ -118,7 +140,8 @@ pub(super) async fn await_write(context: &WorkloadContext) -> Result<(), Session
             let batch = Pending::new(context, BatchHeader::default(), writes)?;
             batch.write(&mut writing, producer::VERSION).await
         };
-        let (read, ()) = futures::future::try_join(cursor.fetch(&mut reading, 5000), write).await?;
+        let (read, ()) =
+            futures_util::future::try_join(cursor.fetch(&mut reading, 5000), write).await?;
         if read.slots.is_empty() {
             return Err(SessionError::new("a write did not end a waiting fetch"));
         }
@@ -137,19 +160,23 @@ pub(super) async fn read_all(context: &WorkloadContext) -> Result<(), SessionErr
             while cursor.next < end {
                 let read = cursor.fetch(&mut link, 3000).await?;
                 if read.slots.is_empty() {
-                    return Err(SessionError::new(format!("a transaction blocks partition {partition}")));
+                    return Err(SessionError::new(format!(
+                        "a transaction blocks partition {partition}"
+                    )));
                 }
                 slots.extend(read.slots);
             }
         }
         for slot in log.all.iter().step_by(log.all.len() / SEARCHES + 1) {
-            log.searches.push((slot.timestamp, offset_at(&mut link, partition, slot.timestamp).await?));
+            log.searches
+                .push((slot.timestamp, offset_at(&mut link, partition, slot.timestamp).await?));
         }
         let mut reader = pulsar.reader(&partition_name(partition)).await?;
         let (last, mut read_to) = (reader.last_entry().await?, None);
         while read_to < last {
             let received = reader.receive(READ_PAUSE_MAX).await?;
-            let received = received.ok_or_else(|| SessionError::new("Pulsar's reader received nothing"))?;
+            let received =
+                received.ok_or_else(|| SessionError::new("Pulsar's reader received nothing"))?;
             log.read_by_pulsar.push(number_of(&received.message.payload)?);
             read_to = received.is_last_of_entry().then_some(received.place.position);
         }

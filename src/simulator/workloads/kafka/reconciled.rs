@@ -52,7 +52,9 @@ async fn use_connection(
                 member.take_turn(&mut link).await?;
             }
             member.hold(context, kept);
-            let owned = topics.into_iter().map(|one| TopicPartitions { topic_id: one.topic_id, partitions: one.partitions });
+            let owned = topics
+                .into_iter()
+                .map(|one| TopicPartitions { topic_id: one.topic_id, partitions: one.partitions });
             request.topic_partitions = Some(owned.collect());
         }
         // A member that stalls goes on with partitions that it has lost.

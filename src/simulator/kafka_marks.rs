@@ -1,0 +1,12 @@
+//! The coverage marks of Kafka's partitions and transactions; see `mark_list.rs`.
+
+use super::mark_list::{ListedMark, seeds};
+
+/// Sorted by name.
+pub(super) const KAFKA_MARKS: &[ListedMark] = &[
+    seeds(10_000, "kafka: a batch follows one that failed"),
+    seeds(100, "kafka: a batch was stored before"),
+    seeds(100, "kafka: a fetch ends with offsets without records"),
+    seeds(300, "kafka: a time-out has fenced a producer"),
+    seeds(300, "kafka: the end of a transaction is repeated"),
+];
