@@ -4,6 +4,7 @@
 //! [`Right`] that an operation needs; front ends name that right for every operation they offer. Without
 //! access control everyone may do everything.
 
+mod acl;
 mod cluster_key;
 mod config;
 mod credentials;
@@ -21,6 +22,7 @@ mod tests;
 mod token;
 mod token_source;
 
+pub use acl::Operation;
 pub use cluster_key::{ClusterKey, PURPOSE_TRANSACTIONS};
 pub use config::AccessConfig;
 pub use credentials::{Authorization, Credentials, LoginError};

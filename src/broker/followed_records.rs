@@ -93,6 +93,19 @@ impl<T: Send + Sync + 'static> FollowedRecords<T> {
         }
     }
 
+    /// Takes over the present state of a record without waiting for the watch. Ignores keys of others.
+    pub(super) async fn reread(&self, metadata: &Metadata, key: &str) -> Result<(), BrokerError> {
+        if !key.starts_with(self.prefix) {
+            return Ok(());
+        }
+        let before = self.records.lock().get(key).map(|(version, _)| *version);
+        match metadata.get(key).await? {
+            Some(found) => self.put(key, found.version, (self.decode)(key, &found.value)?),
+            None => self.retain(|known, version| known != key || Some(version) > before),
+        }
+        Ok(())
+    }
+
     /// Forgets a record that this broker deletes.
     pub(super) fn remove(&self, key: &str) {
         self.retain(|known, _| known != key);

@@ -59,6 +59,7 @@ pub use ownership::{
     BrokerAddresses, BrokerInstance, BrokerRecord, Bundle, Leader, ListenerUrls, LoadFigures,
     Lookup, parse_listeners,
 };
+pub use partitions::PARTITIONS_MAX;
 pub use policies::{BacklogQuota, Policies, PolicyDefaults, PolicyLevel, PolicyStore, Retention};
 pub use quota::{Limited, TenantFigures, TenantQuota, TenantUsage};
 pub use schema::{

@@ -12,7 +12,7 @@ use crate::metadata::{Expect, Metadata, MetadataError, Pages};
 use crate::runtime::Random;
 
 /// Partitions per topic.
-pub(super) const PARTITIONS_MAX: u32 = 10_000;
+pub const PARTITIONS_MAX: u32 = 10_000;
 
 /// Prefix of the records; the full name follows.
 const PREFIX: &str = "/partitioned/";

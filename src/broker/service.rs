@@ -241,7 +241,7 @@ impl Broker {
 
     /// Fails if a namespace or its tenant may not have this many more topics. Their records must be written
     /// before the result is dropped: others that are created at the same time must count.
-    async fn admit_topics(
+    pub(super) async fn admit_topics(
         &self,
         namespace: &NamespaceName,
         more: u32,

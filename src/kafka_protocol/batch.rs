@@ -41,6 +41,8 @@ pub enum BatchError {
     Invalid(&'static str),
     #[error("the compression codec is not known")]
     Codec,
+    #[error("a timestamp is further from the broker's time than the topic allows")]
+    Untimely,
     #[error("the batch has too many records, or they are too large when decompressed")]
     TooLarge,
 }

@@ -3,17 +3,13 @@
 use std::collections::BTreeSet;
 
 use crate::broker::error::BrokerError;
-use crate::broker::ownership::{BrokerAddresses, Bundle, Leader, Lookup};
+use crate::broker::ownership::{BrokerAddresses, Bundle, Leader};
 use crate::broker::partitions::PartitionedRecord;
 use crate::broker::peer_call::PeerCall;
-use crate::broker::policies::{PolicyLevel, Retention};
 use crate::broker::service::Broker;
 use crate::broker::transaction::is_internal;
 use crate::domain::{Domain, NamespaceName, TopicName};
 use crate::kafka_protocol::Uuid;
-
-/// Kafka's default: seven days, whether anybody has read the messages or not.
-const RETENTION: Retention = Retention { minutes: 7 * 24 * 60, mebibytes: -1 };
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KafkaTopic {
@@ -50,7 +46,7 @@ impl KafkaTopic {
     }
 }
 
-fn is_for_kafka(name: &TopicName) -> bool {
+pub(super) fn is_for_kafka(name: &TopicName) -> bool {
     name.domain() == Domain::Persistent && name.partition().is_none() && !is_internal(name)
 }
 
@@ -98,32 +94,6 @@ impl Broker {
         creates.then_some(partitions)
     }
 
-    /// Creates a topic. It gets Kafka's retention unless its namespace or the broker sets one.
-    pub async fn create_kafka_topic(
-        &self,
-        name: &TopicName,
-        partitions: u32,
-    ) -> Result<(), BrokerError> {
-        if !is_for_kafka(name) {
-            return Err(BrokerError::NotAllowed(format!("{name} is reserved")));
-        }
-        match self.partitions(name, false).await {
-            Err(BrokerError::TopicNotFound(_)) => {}
-            found => return found.and(Err(BrokerError::TopicExists(name.clone()))),
-        }
-        // Stored first, so that the topic never exists without it.
-        let level = PolicyLevel::Topic(name.clone());
-        let inherited = self.policies.read_in_force(&level).await?.retention;
-        if inherited.unwrap_or_default() == Retention::default() {
-            let keeping = self.policies.change(&level, |own| {
-                own.retention.get_or_insert(RETENTION);
-                Ok(())
-            });
-            keeping.await?;
-        }
-        self.create_partitioned(name, partitions).await
-    }
-
     /// Deletes a topic with its subscriptions, wherever its partitions are served.
     pub async fn delete_everywhere(&self, topic: &KafkaTopic) -> Result<(), BrokerError> {
         let KafkaTopic { name, partitions, .. } = topic;
@@ -144,12 +114,7 @@ impl Broker {
     }
 
     async fn delete_anywhere(&self, name: &TopicName) -> Result<(), BrokerError> {
-        match self.locate(name, false).await? {
-            Lookup::Local => self.delete_if_exists(name).await,
-            Lookup::Remote(peer) | Lookup::Redirect(peer) => {
-                self.call_peer(peer, &PeerCall::DeleteTopic(name.to_string())).await
-            }
-        }
+        self.call_owner(name, &PeerCall::DeleteTopic(name.to_string())).await
     }
 
     pub(in crate::broker) async fn delete_if_exists(

@@ -11,6 +11,7 @@
 //! its change was answered.
 
 mod defaults;
+mod kafka;
 mod rates;
 mod storage;
 mod store;

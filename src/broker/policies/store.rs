@@ -29,7 +29,7 @@ pub enum PolicyLevel {
 }
 
 impl PolicyLevel {
-    fn key(&self) -> String {
+    pub(in crate::broker) fn key(&self) -> String {
         match self {
             Self::Namespace(name) => format!("{PREFIX}namespace/{name}"),
             Self::Topic(name) => format!("{PREFIX}topic/{}", name.partitioned()),
@@ -82,6 +82,16 @@ impl PolicyStore {
         self.records.start(&self.runtime, &self.metadata, "policy watch", stop).await;
     }
 
+    /// Returns a number that grows with every change of a policy.
+    pub(in crate::broker) fn generation(&self) -> u64 {
+        self.generation.load(Ordering::Acquire)
+    }
+
+    /// Reads a record again, if it is one of policies.
+    pub(in crate::broker) async fn reread(&self, key: &str) -> Result<(), BrokerError> {
+        self.records.reread(&self.metadata, key).await
+    }
+
     /// Returns the policies set at one level itself, as last seen.
     pub(in crate::broker) fn own(&self, level: &PolicyLevel) -> Option<Arc<Policies>> {
         self.records.get(&level.key())
@@ -99,7 +109,7 @@ impl PolicyStore {
     pub(in crate::broker) fn of(&self, name: &TopicName) -> Policies {
         let below = self.of_namespace(name.namespace());
         match self.own(&PolicyLevel::Topic(name.clone())) {
-            Some(policies) => policies.over(&below),
+            Some(policies) => policies.over_namespace(below),
             None => below,
         }
     }
@@ -116,7 +126,7 @@ impl PolicyStore {
                 self.read(&PolicyLevel::Namespace(name.namespace().clone())).await?
             }
         };
-        Ok(own.over(&below).over(&self.defaults))
+        Ok(own.over_namespace(below.over(&self.defaults)))
     }
 
     /// Reads the policies set at one level from metadata.

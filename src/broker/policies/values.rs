@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::kafka::KafkaPolicies;
 use super::rates::{DispatchRate, PublishRate, SubscribeRate};
 use super::storage::{BacklogQuota, InactiveTopics, Persistence, Retention};
 use crate::access::{Permissions, SubscriptionAuthMode};
@@ -99,6 +100,8 @@ policies! {
     subscription_mode as "subscription_auth_mode": SubscriptionAuthMode,
     /// The roles that may use the namespace or topic.
     permissions as "auth_policies": Permissions,
+    /// The configuration of a topic by Kafka's clients.
+    kafka as "kafka": Box<KafkaPolicies>,
     /// Free text for the users of the namespace or topic.
     properties as "properties": BTreeMap<String, String>,
 }

@@ -17,11 +17,8 @@ use super::refusal::Refusal;
 use super::table::{DELETE, GET, POST, PUT, Table};
 use super::{subscriptions, topics};
 use crate::access::Right;
-use crate::broker::{BrokerError, InitialPosition, Topic};
+use crate::broker::{BrokerError, InitialPosition, PARTITIONS_MAX, Topic};
 use crate::domain::TopicName;
-
-/// The maximum number of partitions of a new topic. Each partition is a topic with its own ledger.
-const PARTITIONS_MAX: u32 = 10_000;
 
 /// Returns the routes, without `/admin/v2` and the domain.
 pub(super) fn routes() -> Table {

@@ -303,7 +303,9 @@ pub(super) fn from_pulsar(body: &[u8], cluster: &str) -> Result<(Option<u32>, Po
                     return Err(Refusal::invalid("there is no other cluster to replicate to"));
                 }
             }
-            MESSAGE_SIZE => return Err(Refusal::invalid("maxMessageSize is a policy of topics")),
+            MESSAGE_SIZE | "kafka" => {
+                return Err(Refusal::invalid(format!("{field} is a policy of topics")));
+            }
             known if Policies::NAMES.contains(&known) => {
                 if BY_CLUSTER.contains(&known) {
                     let other =

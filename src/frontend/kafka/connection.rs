@@ -9,16 +9,14 @@ use tokio::sync::OnceCell;
 use super::config::KafkaConfig;
 use super::fetch_session::{FetchSession, PartitionKey};
 use super::refusal::{Node, Refusal};
-use crate::access::{Credentials, Principal, Resource, Right};
+use crate::access::{Credentials, Principal};
 use crate::broker::kafka::Partition;
-use crate::broker::transaction::Transactor;
 use crate::broker::{Broker, BrokerAddresses, BrokerError, ConnectionInfo};
 use crate::connection::OpenConnection;
 use crate::domain::{Domain, NamespaceName, TopicName};
-use crate::kafka_protocol::{ErrorCode, ProducerEpoch, RequestHeader, Uuid};
+use crate::kafka_protocol::{ErrorCode, RequestHeader, Uuid};
 use crate::runtime::{Accepted, Mutex, PeerCertificate, Runtime, Watched, is_loopback};
 
-const TRANSACTIONAL_ID_BYTES_MAX: usize = 1024;
 const TOPIC_BYTES_MAX: usize = 249;
 const RESERVED: [&str; 4] = [".", "..", "__consumer_offsets", "__transaction_state"];
 
@@ -194,47 +192,5 @@ impl Deref for Call {
 impl Call {
     pub(super) const fn version(&self) -> i16 {
         self.header.version
-    }
-
-    /// Returns whether the client has a right. For lists, which leave out what it may not see.
-    pub(super) fn may(&self, right: Right, resource: &Resource) -> bool {
-        self.broker.authorize(&self.principal, right, resource).is_ok()
-    }
-
-    /// Fails if the client lacks a right, and writes that to the audit log.
-    pub(super) fn authorize(&self, right: Right, resource: &Resource) -> Result<(), Refusal> {
-        let Err(denied) = self.broker.authorize(&self.principal, right, resource) else {
-            return Ok(());
-        };
-        let (who, now) = ((self.principal.role(), self.open.address()), self.runtime.clock.now());
-        self.broker.gate().audit(now, who, self.name, &resource.to_string(), Err(&denied));
-        let code = match resource {
-            Resource::Topic(_) => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
-            Resource::Subscription(..) | Resource::Subscriptions(..) => {
-                ErrorCode::GROUP_AUTHORIZATION_FAILED
-            }
-            _ => ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
-        };
-        Err(Refusal::new(code, denied))
-    }
-
-    /// Returns the role that owns what the client begins; `None` if the client may do everything.
-    pub(super) fn owner(&self) -> Option<String> {
-        let is_superuser = self.broker.gate().is_superuser(&self.principal);
-        (!is_superuser).then(|| self.principal.role().to_owned())
-    }
-
-    /// Returns the client as the user of a transactional id.
-    pub(super) fn transactor(
-        &self,
-        name: &str,
-        id: i64,
-        epoch: i16,
-    ) -> Result<Transactor, ErrorCode> {
-        if name.is_empty() || name.len() > TRANSACTIONAL_ID_BYTES_MAX {
-            return Err(ErrorCode::INVALID_REQUEST);
-        }
-        let producer = ProducerEpoch { id, epoch };
-        Ok(Transactor { transactional_id: name.to_owned(), producer, role: self.owner() })
     }
 }

@@ -7,7 +7,8 @@ use futures_util::future::join_all;
 use super::connection::Call;
 use super::fetch_session::{PartitionKey, TopicKey};
 use super::refusal::{Node, Refusal};
-use crate::access::{Resource, Right};
+use super::rights::Object;
+use crate::access::Operation;
 use crate::broker::Bundle;
 use crate::broker::kafka::{KafkaTopic, Partition};
 use crate::domain::TopicName;
@@ -23,23 +24,27 @@ const SEARCHES_MAX: u32 = 4;
 
 pub(super) struct Lookups<'a> {
     call: &'a Call,
-    /// The right that the request needs on each topic.
-    right: Right,
+    /// The operation that the request performs on each topic.
+    operation: Operation,
     topics: BTreeMap<TopicKey, Result<KafkaTopic, Refusal>>,
     leaders: BTreeMap<Bundle, Option<(Node, i32)>>,
     searches: u32,
 }
 
 impl<'a> Lookups<'a> {
-    pub(super) const fn new(call: &'a Call, right: Right) -> Self {
-        Self { call, right, topics: BTreeMap::new(), leaders: BTreeMap::new(), searches: 0 }
+    pub(super) const fn new(call: &'a Call, operation: Operation) -> Self {
+        Self { call, operation, topics: BTreeMap::new(), leaders: BTreeMap::new(), searches: 0 }
     }
 
     fn authorize(&self, name: &TopicName) -> Result<(), Refusal> {
-        match self.call.broker.gate().is_enabled() {
-            true => self.call.authorize(self.right, &Resource::Topic(name.partitioned())),
-            false => Ok(()),
-        }
+        self.call.check(self.operation, Object::Topic(name))
+    }
+
+    /// Returns the topics in the port's namespace on which the client has the right.
+    pub(super) async fn all(&self) -> Result<Vec<KafkaTopic>, Refusal> {
+        let mut all = self.call.broker.kafka_topics(&self.call.namespace).await?;
+        all.retain(|topic| self.call.permits(self.operation, Object::Topic(&topic.name)));
+        Ok(all)
     }
 
     /// Returns a topic that exists and on which the client has the right.

@@ -9,6 +9,7 @@ mod listener;
 mod lookups;
 mod partition_writer;
 mod refusal;
+mod rights;
 mod serve;
 
 pub use config::KafkaConfig;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use tokio::sync::oneshot;
 
+use crate::broker::kafka::BatchRules;
 use crate::broker::{
     AppendTerms, BrokerError, CloseReason, ConnectionInfo, Producer, ProducerOptions, ProducerSink,
     Publish, PublishOutcome, Topic,
@@ -36,6 +37,7 @@ pub(super) struct PartitionWriter {
     producer: Producer,
     waiting: Arc<Waiting>,
     batches: u64,
+    pub(super) rules: BatchRules,
     /// The last transaction that the partition was added to by a write, which has that epoch to itself.
     pub(super) transaction: Option<(ProducerEpoch, TransactionId)>,
 }
@@ -45,7 +47,7 @@ impl PartitionWriter {
         let waiting = Arc::new(Waiting(Mutex::new(Some(VecDeque::new()))));
         let sink: Arc<Waiting> = Arc::clone(&waiting);
         let producer = topic.add_producer(ProducerOptions::shared(0, client), sink).await?;
-        Ok(Self { producer, waiting, batches: 0, transaction: None })
+        Ok(Self { producer, waiting, batches: 0, rules: BatchRules::default(), transaction: None })
     }
 
     pub(super) fn is_open(&self) -> bool {

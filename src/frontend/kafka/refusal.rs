@@ -1,5 +1,7 @@
 //! The broker's errors as Kafka's. A transient error must get a code after which clients retry.
 
+use std::collections::BTreeSet;
+
 use crate::broker::{BrokerError, NumberedError, PublishError};
 use crate::kafka_protocol::{BatchError, ErrorCode};
 
@@ -67,6 +69,7 @@ impl From<BatchError> for Refusal {
         let code = match error {
             BatchError::Corrupt(_) => ErrorCode::CORRUPT_MESSAGE,
             BatchError::Invalid(_) => ErrorCode::INVALID_RECORD,
+            BatchError::Untimely => ErrorCode::INVALID_TIMESTAMP,
             BatchError::Codec => ErrorCode::UNSUPPORTED_COMPRESSION_TYPE,
             BatchError::TooLarge => ErrorCode::MESSAGE_TOO_LARGE,
         };
@@ -104,5 +107,32 @@ pub(super) fn fenced_as_epoch(code: ErrorCode, is_known: bool) -> ErrorCode {
     match code {
         ErrorCode::PRODUCER_FENCED if !is_known => ErrorCode::INVALID_PRODUCER_EPOCH,
         code => code,
+    }
+}
+
+/// Returns the code and the message for an administrator's request, which has no leader to look for.
+pub(super) fn outcome(refusal: Option<Refusal>) -> (ErrorCode, Option<String>) {
+    match refusal.unwrap_or_default() {
+        Refusal { code: ErrorCode::NOT_LEADER_OR_FOLLOWER, message, .. } => {
+            (ErrorCode::REQUEST_TIMED_OUT, message)
+        }
+        Refusal { code, message, .. } => (code, message),
+    }
+}
+
+/// The names that a request has more than once.
+pub(super) struct Repeats<'a>(BTreeSet<&'a str>);
+
+impl<'a> Repeats<'a> {
+    pub(super) fn among(names: &mut dyn Iterator<Item = &'a str>) -> Self {
+        let mut seen = BTreeSet::new();
+        Self(names.filter(|name| !seen.insert(*name)).collect())
+    }
+
+    pub(super) fn check(&self, name: &str) -> Result<(), Refusal> {
+        match self.0.contains(name) {
+            true => Err(Refusal::new(ErrorCode::INVALID_REQUEST, format!("{name} is named twice"))),
+            false => Ok(()),
+        }
     }
 }

@@ -104,6 +104,7 @@ mod groups;
 mod log;
 mod offsets;
 mod session;
+mod tools;
 mod topics;
 mod transactions;
 
@@ -115,6 +116,7 @@ pub use groups::*;
 pub use log::*;
 pub use offsets::*;
 pub use session::*;
+pub use tools::*;
 pub use topics::*;
 pub use transactions::*;
 

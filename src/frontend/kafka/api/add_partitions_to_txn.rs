@@ -1,6 +1,6 @@
 //! AddPartitionsToTxn: adds all partitions to the producer's transaction, or none.
 
-use crate::access::Right;
+use crate::access::Operation;
 use crate::broker::transaction::{Enlistment, Participant};
 use crate::frontend::kafka::connection::Call;
 use crate::frontend::kafka::fetch_session::TopicKey;
@@ -10,7 +10,7 @@ use crate::kafka_protocol::ErrorCode;
 use crate::kafka_protocol::messages::add_partitions_to_txn::*;
 
 pub(super) async fn handle(call: &Call, request: Request) -> Response {
-    let (mut response, mut lookups) = (Response::default(), Lookups::new(call, Right::Produce));
+    let (mut response, mut lookups) = (Response::default(), Lookups::new(call, Operation::Write));
     let mut participants = Some(Vec::new());
     for AddPartitionsToTxnTopic { name, partitions } in &request.topics {
         let (key, mut results_by_partition) = (TopicKey::named(name), Vec::new());

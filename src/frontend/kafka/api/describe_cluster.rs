@@ -3,6 +3,7 @@
 use crate::broker::BrokerError;
 use crate::frontend::kafka::connection::Call;
 use crate::frontend::kafka::refusal::Node;
+use crate::frontend::kafka::rights::Object;
 use crate::kafka_protocol::ErrorCode;
 use crate::kafka_protocol::messages::describe_cluster::*;
 
@@ -18,11 +19,11 @@ pub(super) async fn handle(call: &Call, request: Request) -> Response {
         let reason = "there are no controllers; use --bootstrap-server".to_owned();
         return refused(ErrorCode::MISMATCHED_ENDPOINT_TYPE, reason);
     }
-    let described = describe(call).await;
+    let described = describe(call, &request).await;
     described.unwrap_or_else(|error| refused(ErrorCode::REQUEST_TIMED_OUT, error.to_string()))
 }
 
-async fn describe(call: &Call) -> Result<Response, BrokerError> {
+async fn describe(call: &Call, request: &Request) -> Result<Response, BrokerError> {
     let broker = |Node { id, host, port }| DescribeClusterBroker {
         broker_id: id,
         host,
@@ -32,6 +33,8 @@ async fn describe(call: &Call) -> Result<Response, BrokerError> {
     Ok(Response {
         cluster_id: call.cluster_id().await?,
         controller_id: call.broker.node_id().await?,
+        cluster_authorized_operations: call
+            .operations(Object::Cluster, request.include_cluster_authorized_operations),
         brokers: call.nodes().await?.into_iter().map(broker).collect(),
         ..Response::default()
     })

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use crate::access::Operation;
 use crate::broker::transaction::{Identity, TransactionView};
 use crate::domain::TopicName;
 use crate::frontend::kafka::connection::Call;
+use crate::frontend::kafka::rights::Object;
 use crate::kafka_protocol::ErrorCode;
 use crate::kafka_protocol::messages::describe_transactions::*;
 
@@ -12,8 +14,10 @@ type Known = BTreeMap<String, (Identity, Option<TransactionView>)>;
 
 /// Returns the ids that this broker coordinates and the client may see.
 pub(super) async fn visible(call: &Call) -> Result<Known, ErrorCode> {
-    let (all, role) = (call.broker.transactional_ids().await?.into_iter(), call.owner());
-    let own = all.filter(|(identity, _)| role.is_none() || role == identity.owner);
+    let all = call.broker.transactional_ids().await?.into_iter();
+    let own = all.filter(|(identity, _)| {
+        call.permits(Operation::Describe, Object::TransactionalId(&identity.name))
+    });
     Ok(own.map(|one| (one.0.name.clone(), one)).collect())
 }
 
@@ -34,6 +38,11 @@ pub(super) async fn handle(call: &Call, mut request: Request) -> Response {
     request.transactional_ids.dedup();
     let states = request.transactional_ids.into_iter().map(|transactional_id| {
         let refused = |error_code| TransactionState { error_code, ..TransactionState::default() };
+        if let Err(refusal) =
+            call.check(Operation::Describe, Object::TransactionalId(&transactional_id))
+        {
+            return TransactionState { transactional_id, ..refused(refusal.code) };
+        }
         let found = match known.as_ref().map(|known| known.get(&transactional_id)) {
             Ok(Some((identity, open))) => describe(call, identity, open.as_ref()),
             Ok(None) => refused(ErrorCode::TRANSACTIONAL_ID_NOT_FOUND),
@@ -48,7 +57,8 @@ fn describe(call: &Call, identity: &Identity, open: Option<&TransactionView>) ->
     let mut topics: BTreeMap<String, Vec<i32>> = BTreeMap::new();
     let written =
         open.iter().flat_map(|open| &open.participants).filter(|one| one.subscription.is_none());
-    for name in written.filter_map(|one| TopicName::parse(&one.topic).ok()) {
+    let names = written.filter_map(|one| TopicName::parse(&one.topic).ok());
+    for name in names.filter(|name| call.permits(Operation::Describe, Object::Topic(name))) {
         let partitions = topics.entry(call.kafka_name(&name.partitioned())).or_default();
         partitions.push(name.partition().unwrap_or(0) as i32);
     }

@@ -7,7 +7,7 @@ use bytes::BytesMut;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 
-use crate::access::Right;
+use crate::access::Operation;
 use crate::broker::LogEnd;
 use crate::broker::kafka::Partition;
 use crate::frontend::kafka::connection::Call;
@@ -51,7 +51,7 @@ pub(super) async fn handle(call: &Call, request: Request) -> Response {
     };
     let keys: Vec<_> =
         wanted.iter().map(|(key, one)| (key.clone(), one.current_leader_epoch)).collect();
-    let partitions = Lookups::new(call, Right::Consume).partitions(&keys).await;
+    let partitions = Lookups::new(call, Operation::Read).partitions(&keys).await;
     let mut readings: Vec<_> = partitions
         .into_iter()
         .zip(&wanted)

@@ -1,6 +1,6 @@
 //! FindCoordinator: a coordinator runs at the leader of the internal topic that holds its records.
 
-use crate::access::Right;
+use crate::access::Operation;
 use crate::frontend::kafka::connection::Call;
 use crate::frontend::kafka::lookups::Lookups;
 use crate::frontend::kafka::refusal::Node;
@@ -14,7 +14,7 @@ const BATCHED_FROM: i16 = 4;
 pub(super) async fn handle(call: &Call, request: Request) -> Response {
     let keys =
         if call.version() < BATCHED_FROM { vec![request.key] } else { request.coordinator_keys };
-    let (mut coordinators, mut lookups) = (Vec::new(), Lookups::new(call, Right::LoggedIn));
+    let (mut coordinators, mut lookups) = (Vec::new(), Lookups::new(call, Operation::Describe));
     for key in keys {
         let none = Coordinator { node_id: -1, port: -1, ..Coordinator::default() };
         coordinators.push(match find(call, &mut lookups, request.key_type, &key).await {

@@ -1,6 +1,6 @@
 //! ListOffsets: the ends of partitions, and offsets by time.
 
-use crate::access::Right;
+use crate::access::Operation;
 use crate::broker::kafka::{Partition, TimedOffset};
 use crate::frontend::kafka::connection::Call;
 use crate::frontend::kafka::fetch_session::TopicKey;
@@ -17,7 +17,8 @@ const LATEST_TIERED: i64 = -5;
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
 pub(super) async fn handle(call: &Call, request: Request) -> Response {
-    let (mut response, mut lookups) = (Response::default(), Lookups::new(call, Right::Use));
+    let (mut response, mut lookups) =
+        (Response::default(), Lookups::new(call, Operation::Describe));
     for ListOffsetsTopic { name, partitions: wanted } in request.topics {
         let topic = TopicKey::named(&name);
         let keys: Vec<_> = wanted

@@ -3,13 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::access::{Resource, Right};
+use crate::access::Operation;
 use crate::broker::BrokerError;
 use crate::broker::kafka::KafkaTopic;
 use crate::frontend::kafka::connection::Call;
 use crate::frontend::kafka::fetch_session::TopicKey;
 use crate::frontend::kafka::lookups::Lookups;
 use crate::frontend::kafka::refusal::{Node, Refusal};
+use crate::frontend::kafka::rights::Object;
 use crate::kafka_protocol::ErrorCode;
 use crate::kafka_protocol::messages::metadata::*;
 
@@ -24,11 +25,13 @@ pub(super) async fn handle(call: &Call, request: Request) -> Response {
 async fn describe(call: &Call, request: Request) -> Result<Response, BrokerError> {
     let mut nodes: BTreeMap<_, _> =
         call.nodes().await?.into_iter().map(|one| (one.id, one)).collect();
-    let mut lookups = Lookups::new(call, Right::Use);
+    let mut lookups = Lookups::new(call, Operation::Describe);
     let mut response = Response {
         cluster_id: Some(call.cluster_id().await?),
         // Every broker does a controller's work.
         controller_id: call.broker.node_id().await?,
+        cluster_authorized_operations: call
+            .operations(Object::Cluster, request.include_cluster_authorized_operations),
         ..Response::default()
     };
     for (key, topic) in topics(call, &request, &mut lookups).await? {
@@ -39,6 +42,10 @@ async fn describe(call: &Call, request: Request) -> Result<Response, BrokerError
                 answer.name.take_if(|name| name.is_empty());
                 answer.name.get_or_insert_with(|| call.kafka_name(&topic.name));
                 answer.topic_id = topic.id;
+                answer.topic_authorized_operations = call.operations(
+                    Object::Topic(&topic.name),
+                    request.include_topic_authorized_operations,
+                );
                 answer.partitions = partitions(&topic, &mut lookups, &mut nodes).await;
             }
             Err(Refusal { code: ErrorCode::NOT_LEADER_OR_FOLLOWER, .. }) => {
@@ -63,7 +70,7 @@ async fn topics(
     let named = request.topics.as_ref().filter(|named| call.version() > 0 || !named.is_empty());
     let Some(named) = named else {
         let all = call.broker.kafka_topics(&call.namespace).await?.into_iter();
-        let all = all.filter(|topic| call.may(Right::Use, &Resource::Topic(topic.name.clone())));
+        let all = all.filter(|topic| call.permits(Operation::Describe, Object::Topic(&topic.name)));
         return Ok(all.map(|topic| (TopicKey::new("", topic.id), Ok(topic))).collect());
     };
     let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
@@ -90,8 +97,8 @@ async fn create(call: &Call, name: &str, is_wanted: bool) -> Result<KafkaTopic, 
     let name = call.new_topic_name(name)?;
     let partitions = call.broker.partitions_on_first_use(name.namespace()).filter(|_| is_wanted);
     let partitions = partitions.ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
-    match call.broker.create_kafka_topic(&name, partitions.unwrap_or(call.config.partitions)).await
-    {
+    let partitions = partitions.unwrap_or(call.config.partitions);
+    match call.broker.create_kafka_topic(&name, partitions, &BTreeMap::new()).await {
         Ok(()) | Err(BrokerError::TopicExists(_)) => Ok(call.broker.kafka_topic(&name).await?),
         Err(error) => Err(error.into()),
     }

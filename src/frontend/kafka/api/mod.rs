@@ -2,15 +2,28 @@
 //! and returns the response.
 
 mod add_partitions_to_txn;
+mod alter_client_quotas;
+mod alter_configs;
+mod alter_partition_reassignments;
 mod api_versions;
+mod create_partitions;
+mod create_topics;
 mod delete_records;
+mod delete_topics;
+mod describe_client_quotas;
 mod describe_cluster;
+mod describe_configs;
+mod describe_log_dirs;
 mod describe_transactions;
+mod elect_leaders;
 mod end_txn;
 mod fetch;
 mod find_coordinator;
+mod incremental_alter_configs;
 mod init_producer_id;
+mod list_config_resources;
 mod list_offsets;
+mod list_partition_reassignments;
 mod list_transactions;
 mod metadata;
 mod offset_for_leader_epoch;
@@ -73,14 +86,27 @@ macro_rules! handlers {
 
 handlers! {
     add_partitions_to_txn,
+    alter_client_quotas,
+    alter_configs,
+    alter_partition_reassignments,
+    create_partitions,
+    create_topics,
     delete_records,
+    delete_topics,
+    describe_client_quotas,
     describe_cluster,
+    describe_configs,
+    describe_log_dirs,
     describe_transactions,
+    elect_leaders,
     end_txn,
     fetch,
     find_coordinator,
+    incremental_alter_configs,
     init_producer_id,
+    list_config_resources,
     list_offsets,
+    list_partition_reassignments,
     list_transactions,
     metadata,
     offset_for_leader_epoch,

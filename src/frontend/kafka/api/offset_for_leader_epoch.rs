@@ -1,14 +1,15 @@
 //! OffsetForLeaderEpoch: consumers ask after a change of the leader whether the log was truncated. It never
 //! is, and batches carry the epoch of the leader that serves them, so every epoch reaches to the end.
 
-use crate::access::Right;
+use crate::access::Operation;
 use crate::frontend::kafka::connection::Call;
 use crate::frontend::kafka::fetch_session::TopicKey;
 use crate::frontend::kafka::lookups::Lookups;
 use crate::kafka_protocol::messages::offset_for_leader_epoch::*;
 
 pub(super) async fn handle(call: &Call, request: Request) -> Response {
-    let (mut response, mut lookups) = (Response::default(), Lookups::new(call, Right::Use));
+    let (mut response, mut lookups) =
+        (Response::default(), Lookups::new(call, Operation::Describe));
     for OffsetForLeaderTopic { topic, partitions: wanted } in request.topics {
         let key = TopicKey::named(&topic);
         let keys: Vec<_> = wanted

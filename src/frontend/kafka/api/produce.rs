@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
-use crate::access::Right;
-use crate::broker::kafka::Partition;
+use crate::access::Operation;
+use crate::broker::kafka::{BatchRules, Partition};
 use crate::broker::transaction::{Enlistment, Participant};
 use crate::broker::{PublishError, PublishOutcome};
 use crate::domain::{Instant, TopicName, TransactionId};
@@ -57,6 +57,9 @@ impl Writers {
                 let reason = "the connection writes to too many partitions";
                 return Err(Refusal::new(ErrorCode::POLICY_VIOLATION, reason));
             }
+            // Kafka's producers have no schema.
+            let (schemas, rules) = (call.broker.schemas(), call.broker.schema_rules(name));
+            Box::pin(schemas.version_for_producer(name, None, rules)).await?;
             let client = call.facts.lock().clone();
             self.open.insert(name.clone(), PartitionWriter::open(&partition.topic, client).await?);
         }
@@ -110,7 +113,7 @@ pub(super) async fn append(call: &Call, mut request: Request, writers: &mut Writ
         }
     }
     let partitions = match request.acks {
-        -1..=1 => Lookups::new(call, Right::Produce).partitions(&keys).await,
+        -1..=1 => Lookups::new(call, Operation::Write).partitions(&keys).await,
         _ => vec![Err(ErrorCode::INVALID_REQUIRED_ACKS.into()); keys.len()],
     };
     let id = request.transactional_id.as_deref();
@@ -148,13 +151,13 @@ fn is_transient(refusal: &Refusal) -> bool {
     )
 }
 
-fn check(call: &Call, set: Bytes) -> Result<Batch, Refusal> {
-    let bytes_max = call.config.batch_bytes_max;
+fn check(call: &Call, rules: &BatchRules, set: Bytes) -> Result<Batch, Refusal> {
+    let bytes_max = call.config.batch_bytes_max.min(rules.bytes_max);
     if set.len() > bytes_max {
         let reason = format!("the batch has {} bytes, and the limit is {bytes_max}", set.len());
         return Err(Refusal::new(ErrorCode::MESSAGE_TOO_LARGE, reason));
     }
-    let batch = Batch::of_producer(set, |_| {})?;
+    let batch = rules.apply(set, call.runtime.clock.wall())?;
     if batch.header.compression == Compression::Zstd && call.version() < ZSTD_FROM {
         return Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE.into());
     }
@@ -168,9 +171,10 @@ async fn write(
     writers: &mut Writers,
     transaction: &mut Transaction<'_>,
 ) -> Result<Written, Refusal> {
-    let batch = check(call, set)?;
-    let header = batch.header;
     let writer = writers.of(call, partition).await?;
+    writer.rules.refresh(&call.broker, partition.topic.name());
+    let batch = check(call, &writer.rules, set)?;
+    let header = batch.header;
     let id = match (header.producer.filter(|_| header.is_transactional), writer.transaction) {
         (None, _) => None,
         (Some(producer), Some((known, id))) if producer == known => Some(id),
