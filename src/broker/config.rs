@@ -68,6 +68,9 @@ settings! {
         /// changed after the first transaction; 0 refuses transactions.
         #[allowed(0..=1000)]
         pub transaction_coordinators: u32 = 4,
+        /// Number of coordinators of Kafka's groups. Cannot be changed after the first group.
+        #[allowed(1..=1000)]
+        pub group_coordinators: u32 = 4,
         /// Interval at which policies are applied and ledgers deleted that are not needed.
         #[allowed(10 * MILLISECOND..=TEN_YEARS)]
         pub trim_interval: Duration = 30 * SECOND,

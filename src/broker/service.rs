@@ -7,6 +7,7 @@ use tokio::sync::Semaphore;
 
 use super::config::BrokerConfig;
 use super::error::BrokerError;
+use super::group::GroupCoordinators;
 use super::managed_ledger::{self, BrokerContext, Home, TailCache};
 use super::ownership::{BrokerAddresses, BrokerRecord, Bundle, Lookup, Ownership};
 use super::partitions::{PARTITIONS_MAX, Partitions};
@@ -39,6 +40,7 @@ pub struct Broker {
     pub(super) ownership: Arc<Ownership>,
     pub(super) partitions: Partitions,
     pub(super) coordinators: Arc<Coordinators>,
+    pub(super) groups: Arc<GroupCoordinators>,
     pub(super) config: Arc<BrokerConfig>,
     runtime: Runtime,
     schemas: SchemaRegistry,
@@ -87,6 +89,7 @@ impl Broker {
             bundle_owners: Arc::default(),
             served,
             coordinators: Arc::default(),
+            groups: Arc::default(),
             config: own_config,
             runtime: runtime.clone(),
             schemas: SchemaRegistry::new(runtime.clone(), Arc::clone(&metadata)),

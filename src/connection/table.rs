@@ -335,6 +335,11 @@ pub struct OpenConnection {
 }
 
 impl OpenConnection {
+    /// Returns its number in the table, which is never reused.
+    pub const fn number(&self) -> u64 {
+        self.number
+    }
+
     /// Returns the client's `host:port`.
     pub fn address(&self) -> &str {
         &self.peer.address

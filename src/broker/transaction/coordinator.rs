@@ -1,6 +1,4 @@
-//! A transaction coordinator. Its records are the entries of a topic, which also decides where it runs:
-//! the owner of the topic is the coordinator, and a deposed owner can store no decision. The topic is
-//! a stream, so that its entries are kept until a later checkpoint replaces them.
+//! A transaction coordinator: stores what its machine decides, and tells the participants.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,25 +9,15 @@ use futures_util::stream::{self, StreamExt};
 use tokio::sync::{Notify, oneshot};
 
 use super::machine::{Machine, Moment, TransactionError, TransactionView};
-use super::record::{self, Participant, Record};
+use super::record::{self, Participant};
+use crate::broker::coordinator_log::{CoordinatorLog, Progress};
 use crate::broker::error::BrokerError;
-use crate::broker::messages::{
-    AppendSession, AppendTerms, CloseReason, ConnectionInfo, ProducerOptions, ProducerSink,
-    Publish, PublishOutcome,
-};
-use crate::broker::topic::{Producer, Topic};
-use crate::domain::{EntryAttributes, FormatLevel, TransactionId};
+use crate::broker::topic::Topic;
+use crate::domain::{FormatLevel, TransactionId};
 use crate::kafka_protocol::ErrorCode;
 use crate::reached;
-use crate::runtime::{Mutex, Runtime, Watched};
+use crate::runtime::{Mutex, Runtime};
 
-/// Records in one entry.
-const ENTRY_RECORDS: usize = 1000;
-/// Entries between two checkpoints, which bound the entries that the next owner reads.
-const CHECKPOINT_ENTRIES: u64 = 10_000;
-/// Entries read together, and their size.
-const READ_ENTRIES: usize = 1000;
-const READ_BYTES: usize = 4 * 1024 * 1024;
 /// Participants of one transaction that are told its outcome at the same time.
 const TOLD_TOGETHER: usize = 16;
 /// Time limit for the answer of a participant.
@@ -52,38 +40,9 @@ pub(super) trait Participants: Send + Sync {
     ) -> BoxFuture<'static, Result<(), BrokerError>>;
 }
 
-/// The stored part of the log.
-#[derive(Default)]
-struct Stored {
-    entries: u64,
-    /// This broker can store nothing more.
-    has_ended: bool,
-}
-
-#[derive(Default)]
-struct Progress(Watched<Stored>);
-
-impl ProducerSink for Progress {
-    fn published(&self, outcomes: Vec<PublishOutcome>) {
-        self.0.update(|stored| {
-            for outcome in outcomes {
-                stored.has_ended |= outcome.result.is_err();
-                stored.entries += u64::from(!stored.has_ended);
-            }
-        });
-    }
-
-    fn closed(&self, _reason: CloseReason) {
-        self.0.update(|stored| stored.has_ended = true);
-    }
-}
-
 struct State {
     machine: Machine,
-    /// Entries appended here.
-    appended: u64,
-    /// The same, at the last checkpoint.
-    checkpoint: u64,
+    log: CoordinatorLog,
     /// Requests that wait until a transaction is settled.
     waiting: BTreeMap<u64, Vec<oneshot::Sender<()>>>,
 }
@@ -92,12 +51,7 @@ pub(super) struct Coordinator {
     /// The number by which clients address it.
     pub(super) number: u64,
     runtime: Runtime,
-    topic: Topic,
-    producer: Producer,
-    session: AppendSession,
-    /// The sequence number of the first entry appended here.
-    first_entry: u64,
-    progress: Arc<Progress>,
+    pub(super) progress: Arc<Progress>,
     participants: Arc<dyn Participants>,
     state: Mutex<State>,
     /// The first deadline has changed.
@@ -113,41 +67,23 @@ impl Coordinator {
         topic: Topic,
         participants: Arc<dyn Participants>,
     ) -> Result<Arc<Self>, BrokerError> {
-        let unreadable = |error: String| BrokerError::Storage(format!("coordinator: {error}"));
-        let log = topic.log()?.clone();
-        log.make_stream().await.map_err(|error| unreadable(error.to_string()))?;
         let clock = &runtime.clock;
         let mut machine = Machine::default();
-        let mut next = log.info().first_number;
-        loop {
-            let entries = log.read(next, READ_ENTRIES, READ_BYTES).await;
-            let entries = entries.map_err(|error| unreadable(error.to_string()))?;
-            if entries.is_empty() {
-                break;
+        let mut replay = |entry| {
+            for record in record::decode(entry)? {
+                machine.apply(record, Moment { now: clock.now(), wall: clock.wall() });
             }
-            for entry in entries {
-                next = entry.number + 1;
-                for record in record::decode(entry.client_bytes).map_err(unreadable)? {
-                    machine.apply(record, Moment { now: clock.now(), wall: clock.wall() });
-                }
-            }
-        }
-        let progress = Arc::new(Progress::default());
-        let options = ProducerOptions::shared(number, ConnectionInfo::default());
-        let sink: Arc<Progress> = Arc::clone(&progress);
-        let producer = topic.add_producer(options, sink).await?;
+            Ok(())
+        };
+        let log = CoordinatorLog::open(runtime, topic, &mut replay).await?;
         let left = machine.decided();
         let waiting = BTreeMap::new();
         let coordinator = Arc::new(Self {
             number,
             runtime: runtime.clone(),
-            topic,
-            producer,
-            session: AppendSession::default(),
-            first_entry: next,
-            progress,
+            progress: Arc::clone(&log.progress),
             participants,
-            state: Mutex::new(State { machine, appended: 0, checkpoint: 0, waiting }),
+            state: Mutex::new(State { machine, log, waiting }),
             rescheduled: Notify::new(),
         });
         for number in left {
@@ -156,16 +92,6 @@ impl Coordinator {
         }
         runtime.tasks.spawn("transaction coordinator", Arc::clone(&coordinator).run());
         Ok(coordinator)
-    }
-
-    /// Returns whether it can store nothing more, because its topic has moved or failed.
-    pub(super) fn has_ended(&self) -> bool {
-        self.progress.0.read(|stored| stored.has_ended)
-    }
-
-    /// Closes its topic, so that the next load finds out which records are stored.
-    pub(super) async fn close(&self) {
-        self.topic.unload().await;
     }
 
     /// Asks the machine, and answers when all records up to now are stored.
@@ -183,12 +109,12 @@ impl Coordinator {
             if matches!(answer, Err(TransactionError::NotFound(_))) {
                 // The next owner of the coordinator may know the transaction. Only the owner can store an
                 // entry.
-                self.append(&mut state, Vec::new());
+                state.log.append_proof();
             }
             if state.machine.next_deadline() != deadline {
                 self.rescheduled.notify_one();
             }
-            (answer, state.appended)
+            (answer, state.log.appended)
         };
         self.stored(appended).await?;
         answer
@@ -206,8 +132,8 @@ impl Coordinator {
         if !has_stored {
             let appended = {
                 let mut state = self.state.lock();
-                self.append(&mut state, Vec::new());
-                state.appended
+                state.log.append_proof();
+                state.log.appended
             };
             self.stored(appended).await.map_err(moved)?;
         }
@@ -216,66 +142,22 @@ impl Coordinator {
 
     /// Waits until the first `appended` entries are stored.
     async fn stored(&self, appended: u64) -> Result<(), TransactionError> {
-        let outcome = |stored: &mut Stored| {
-            if stored.entries >= appended {
-                return Some(Ok(()));
-            }
-            let ended = || TransactionError::NotReady("it has moved".to_owned());
-            stored.has_ended.then(|| Err(ended()))
-        };
-        self.progress.0.wait_until(outcome).await
+        let moved = || TransactionError::NotReady("it has moved".to_owned());
+        self.progress.reaches(appended).await.then_some(()).ok_or_else(moved)
     }
 
     /// Appends the machine's records, and begins to settle what is decided with them.
     fn perform(self: &Arc<Self>, state: &mut State) {
         let (records, decided) = state.machine.take_effects();
         if !records.is_empty() {
-            self.append(state, records);
+            state.log.append(record::encode(&records));
         }
         for number in decided {
-            self.settle(number, state.appended);
+            self.settle(number, state.log.appended);
         }
-        if state.appended - state.checkpoint >= CHECKPOINT_ENTRIES {
-            let first = self.first_entry + state.appended;
-            let records = state.machine.checkpoint();
-            self.append(state, records);
-            state.checkpoint = state.appended;
-            let (own, appended) = (Arc::clone(self), state.appended);
-            self.runtime.tasks.spawn("transaction checkpoint", async move {
-                if own.stored(appended).await.is_ok()
-                    && let Ok(log) = own.topic.log()
-                    && let Err(error) = log.trim_below(first).await
-                {
-                    tracing::warn!(coordinator = own.number, %error, "old transaction records not trimmed; will retry at the next checkpoint");
-                }
-            });
+        if state.log.wants_checkpoint() {
+            state.log.checkpoint(record::encode(&state.machine.checkpoint()));
         }
-    }
-
-    /// Appends records, in one entry or more.
-    fn append(&self, state: &mut State, mut records: Vec<Record>) {
-        let publish_time = self.runtime.clock.wall();
-        let mut entries = Vec::new();
-        while entries.is_empty() || !records.is_empty() {
-            let rest = records.split_off(records.len().min(ENTRY_RECORDS));
-            state.appended += 1;
-            entries.push(Publish {
-                sequence_id: state.appended,
-                highest_sequence_id: None,
-                message_count: 1,
-                is_batch: false,
-                publish_time,
-                attributes: EntryAttributes::default(),
-                client_bytes: record::encode(records),
-                // After an entry that is not stored, no later one may be.
-                terms: AppendTerms {
-                    session: Some(self.session.clone()),
-                    ..AppendTerms::default()
-                },
-            });
-            records = rest;
-        }
-        self.producer.publish(entries);
     }
 
     pub(super) async fn begin(
@@ -365,7 +247,7 @@ impl Coordinator {
     async fn tell(&self, participant: Participant, id: TransactionId, commits: bool) -> bool {
         let clock = &self.runtime.clock;
         let mut pause = RETRY_MIN;
-        while !self.has_ended() {
+        while !self.progress.has_ended() {
             let telling = self.participants.end(participant.clone(), id, commits);
             let error = match clock.timeout(ANSWER_LIMIT, telling).await {
                 Ok(Ok(())) => return true,
@@ -393,7 +275,7 @@ impl Coordinator {
             };
             tokio::select! {
                 biased;
-                () = self.progress.0.wait_until(|stored| stored.has_ended.then_some(())) => break,
+                () = self.progress.ended() => break,
                 () = self.rescheduled.notified() => {}
                 () = waiting => {}
             }
@@ -401,6 +283,6 @@ impl Coordinator {
             state.machine.expire(Moment { now: clock.now(), wall: clock.wall() });
             self.perform(&mut state);
         }
-        self.close().await;
+        self.progress.close().await;
     }
 }

@@ -12,7 +12,9 @@ mod record;
 mod requests;
 mod transactors;
 
-pub(super) use coordinators::{Coordinators, is_internal, topic as coordinators_topic};
+pub(super) use coordinators::{
+    Coordinators, Doors, groups_topic, is_internal, topic as coordinators_topic,
+};
 pub use identities::{Enlistment, Transactor};
 pub use isolation::Isolation;
 pub use machine::{Machine, Moment, TIMEOUT_MAX, TransactionError, TransactionView};

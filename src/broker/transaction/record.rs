@@ -5,6 +5,9 @@ use bytes::Bytes;
 use prost::Message;
 use serde::{Deserialize, Serialize};
 
+/// Records in one entry.
+const ENTRY_RECORDS: usize = 1000;
+
 /// A topic with messages of a transaction, or a subscription with acknowledgements in it.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, prost::Message)]
 pub struct Participant {
@@ -82,9 +85,10 @@ struct Records {
     records: Vec<Record>,
 }
 
-/// Returns the entry with these records.
-pub(super) fn encode(records: Vec<Record>) -> Bytes {
-    Records { records }.encode_to_vec().into()
+/// Returns the entries with these records.
+pub(super) fn encode(records: &[Record]) -> Vec<Bytes> {
+    let entry = |records: &[Record]| Records { records: records.to_vec() }.encode_to_vec().into();
+    records.chunks(ENTRY_RECORDS).map(entry).collect()
 }
 
 /// Returns the records of an entry.

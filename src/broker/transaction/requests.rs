@@ -48,14 +48,24 @@ impl Broker {
         if count == 0 || self.config.formats.writes < FormatLevel::Three {
             return Err(off());
         }
+        self.create_internal(&topic, count).await
+    }
+
+    /// Creates the topic of `count` coordinators unless it exists, and returns their number.
+    pub(in crate::broker) async fn create_internal(
+        &self,
+        topic: &TopicName,
+        count: u32,
+    ) -> Result<u32, BrokerError> {
         match self.ownership.namespaces.create(topic.namespace(), None).await {
             Ok(()) | Err(BrokerError::Exists(_)) => {}
             Err(error) => return Err(error),
         }
-        match self.partitions.create(&topic, count).await {
+        match self.partitions.create(topic, count).await {
             Ok(()) => Ok(count),
             Err(BrokerError::TopicExists(_)) => {
-                self.partitions.count(&topic).await?.ok_or_else(off)
+                let gone = || BrokerError::TopicNotFound(topic.clone());
+                self.partitions.count(topic).await?.ok_or_else(gone)
             }
             Err(error) => Err(error),
         }
@@ -67,19 +77,19 @@ impl Broker {
         number: u64,
     ) -> Result<Arc<Coordinator>, TransactionError> {
         let missing = || TransactionError::Invalid(format!("there is no coordinator {number}"));
-        let door = match self.coordinators.known(number) {
+        let door = match self.coordinators.doors.known(number) {
             Some(door) => door,
             None if number < u64::from(self.coordinator_count().await.map_err(not_ready)?) => {
-                self.coordinators.door(number)
+                self.coordinators.doors.door(number)
             }
             None => return Err(missing()),
         };
         let mut door = door.lock().await;
         if let Some(open) = door.upgrade() {
-            if !open.has_ended() {
+            if !open.progress.has_ended() {
                 return Ok(open);
             }
-            open.close().await;
+            open.progress.close().await;
         }
         let index = u32::try_from(number).map_err(|_| missing())?;
         let name = coordinators::topic().ok_or_else(missing)?.with_partition(index);
@@ -169,6 +179,11 @@ impl Broker {
         commits: bool,
     ) -> Result<(), BrokerError> {
         let Ok(name) = TopicName::parse(&participant.topic) else { return Ok(()) };
+        if let Some(group) = &participant.subscription
+            && Some(name.partitioned()) == coordinators::groups_topic()
+        {
+            return Box::pin(self.end_in_group(&name, group, id, commits)).await;
+        }
         let ended = match self.topic(&name, false).await {
             Ok(topic) => topic.end_transaction(participant.subscription.clone(), id, commits).await,
             Err(error) => Err(error),
@@ -233,12 +248,17 @@ impl Broker {
                     self.resolve(&topic, id, subscription).await;
                 }
             }
+            Box::pin(self.keep_groups()).await;
         }
     }
 
-    async fn resolve(&self, topic: &Topic, id: TransactionId, subscription: Option<String>) {
-        let participant =
-            Participant { topic: topic.name().to_string(), subscription: subscription.clone() };
+    /// Adds a participant to a transaction wherever it is coordinated. Returns true if the transaction is
+    /// settled or was never begun.
+    pub(in crate::broker) async fn is_unknown_transaction(
+        &self,
+        participant: Participant,
+        id: TransactionId,
+    ) -> bool {
         let name = self.coordinator_topic(id);
         let located = match &name {
             Some(name) => self.locate(name, false).await,
@@ -255,7 +275,13 @@ impl Broker {
             }
             Err(error) => Err(not_ready(error)),
         };
-        if let Err(TransactionError::NotFound(_) | TransactionError::Invalid(_)) = answer {
+        matches!(answer, Err(TransactionError::NotFound(_) | TransactionError::Invalid(_)))
+    }
+
+    async fn resolve(&self, topic: &Topic, id: TransactionId, subscription: Option<String>) {
+        let participant =
+            Participant { topic: topic.name().to_string(), subscription: subscription.clone() };
+        if self.is_unknown_transaction(participant, id).await {
             reached!("transactions: a topic gives up one that its coordinator does not know");
             tracing::info!(topic = %topic.name(), %id, "an unknown transaction is aborted");
             if let Err(error) = topic.end_transaction(subscription, id, false).await {

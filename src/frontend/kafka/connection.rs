@@ -96,6 +96,8 @@ pub(super) struct Connection {
     /// Partitions that the client has used, each valid as long as its topic stays loaded.
     pub(super) partitions: Mutex<BTreeMap<PartitionKey, Partition>>,
     pub(super) fetch_session: Mutex<FetchSession>,
+    /// The groups in which the client is a member, with the interval of heartbeats that it was told.
+    pub(super) groups: Mutex<BTreeMap<String, i32>>,
     /// Set by the first request after negotiation and login.
     pub(super) is_used: OnceLock<()>,
     /// The reason to close the connection instead of sending the next response.
@@ -128,6 +130,7 @@ impl Connection {
             attention: Watched::default(),
             partitions: Mutex::default(),
             fetch_session: Mutex::default(),
+            groups: Mutex::default(),
             is_used: OnceLock::new(),
             hung_up: OnceLock::new(),
             local: accepted.local.clone(),

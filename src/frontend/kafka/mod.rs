@@ -7,6 +7,7 @@ mod connection;
 mod fetch_session;
 mod listener;
 mod lookups;
+mod membership;
 mod partition_writer;
 mod refusal;
 mod rights;

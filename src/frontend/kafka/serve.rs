@@ -89,6 +89,7 @@ pub(super) async fn serve(shared: Arc<Shared>, accepted: Accepted, open: Arc<Ope
         }
     };
     let _ = clock.timeout(DRAIN_LIMIT, draining).await;
+    connection.leave_groups();
     outbox.end();
     // The writer ends by itself: it limits the time spent on a client that does not read.
     let _ = writer.await;

@@ -4,9 +4,11 @@ use crate::access::Operation;
 use crate::frontend::kafka::connection::Call;
 use crate::frontend::kafka::lookups::Lookups;
 use crate::frontend::kafka::refusal::Node;
+use crate::frontend::kafka::rights::Object;
 use crate::kafka_protocol::ErrorCode;
 use crate::kafka_protocol::messages::find_coordinator::*;
 
+const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 /// The first version that asks for several keys.
 const BATCHED_FROM: i16 = 4;
@@ -34,6 +36,10 @@ async fn find(
     key: &str,
 ) -> Result<Node, ErrorCode> {
     let topic = match kind {
+        GROUP => {
+            call.check(Operation::Describe, Object::Group(key)).map_err(|refusal| refusal.code)?;
+            call.broker.topic_of_group(key).await?
+        }
         TRANSACTION => call.broker.topic_of_transactional_id(key).await?,
         _ => return Err(ErrorCode::INVALID_REQUEST),
     };
