@@ -1,0 +1,37 @@
+"""The tests of franz-go's `pkg/kgo` against one node. Usage: kafka_franz.py [records] [pattern of tests]"""
+
+import os
+import re
+import subprocess
+import sys
+import tempfile
+
+from common import Node
+from kafka_drivers import go
+
+# Tests that are not run, and tests that skip themselves, each with the reason.
+EXCEPTIONS = {
+}
+SKIPPING = {
+}
+
+
+def main(records="2000", pattern="^Test"):
+    program = go("kgo", "test", "-c", "-vet=off", "github.com/twmb/franz-go/pkg/kgo")
+    with tempfile.TemporaryDirectory() as folder, Node(f"{folder}/node") as node:
+        environment = {"KGO_LOG_LEVEL": "none", **os.environ, "KGO_SEEDS": node.kafka_address, "KGO_TEST_RF": "1", "KGO_TEST_RECORDS": records}
+        command = [program, "-test.v", "-test.parallel=4", "-test.timeout=20m", "-test.run", pattern, "-test.skip", f"^({'|'.join(EXCEPTIONS)})$"]
+        results = {"PASS": set(), "FAIL": set(), "SKIP": set()}
+        with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, text=True, errors="replace") as tests:
+            for line in tests.stdout:
+                print(line, end="", flush=True)
+                if found := re.match(r" *--- (\w+): (\S+)", line):
+                    results[found[1]].add(found[2])
+        assert tests.returncode == 0 and results["PASS"], f"{node.last_log()}\nfailed: {sorted(results['FAIL'])}"
+        assert results["SKIP"] <= set(SKIPPING), f"skipped: {sorted(results['SKIP'] - set(SKIPPING))}"
+        node.stop()
+    passed = [name for name in results["PASS"] if "/" not in name]
+    print(f"franz-go: ok, {len(passed)} tests passed, {len(EXCEPTIONS) + len(results['SKIP'])} exceptions")
+
+
+main(*sys.argv[1:])
