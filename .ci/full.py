@@ -60,6 +60,13 @@ PARTS = [
     ("delayed messages", ".ci/clients/long/run delays", r"ok, (.*)"),
     ("compaction", f"{FAST} .ci/clients/long/run compaction", r"ok, (.*)"),
     ("transactions on three nodes", ".ci/clients/long/run transactions", r"\d+ messages copied .*"),
+    ("Kafka's clients", ".ci/clients/prepare && target/venv/bin/python .ci/clients/kafka_matrix.py long", r"ok, (.*)"),
+    ("malformed Kafka requests", ".ci/clients/prepare && target/venv/bin/python .ci/clients/kafka_malformed.py long", r"ok, (.*)"),
+    ("tests of franz-go", ".ci/clients/long/run kafka_franz", r"franz-go: ok, (.*)"),
+    ("Kafka's tools with kills", ".ci/clients/long/run kafka_tools", r"ok, (.*)"),
+    ("Kafka Streams", ".ci/clients/long/run kafka_streams", r"ok, (.*)"),
+    ("Kafka Connect", ".ci/clients/long/run kafka_connect", r"ok, (.*)"),
+    ("rebalances", f"{FAST} .ci/clients/long/run kafka_rebalance", r"ok, (.*)"),
 ]
 # Hours; only on request.
 OPTIONAL = [("mutation testing", "just mutation", r"^\d+ mutants.*")]

@@ -15,7 +15,7 @@ use super::calls::{Caller, METHODS};
 use super::place::NodePlace;
 
 /// The time in which a node performs most requests.
-const PATIENCE: Duration = Duration::from_millis(3);
+pub const PATIENCE: Duration = Duration::from_millis(3);
 /// The number of inputs after which a node is replaced, before it is full of what they have created.
 const INPUTS_MAX: u32 = 5_000;
 
@@ -27,7 +27,7 @@ fn open_node() -> NodePlace {
 }
 
 /// Creates the topic that requests name, if it does not exist.
-fn create_topic(place: &NodePlace) {
+pub fn create_topic(place: &NodePlace) {
     let topic = TopicName::parse("t").expect("a name");
     let broker = place.node().broker().expect("a broker");
     // Fails if it exists, or if it was deleted together with its namespace.
@@ -35,7 +35,7 @@ fn create_topic(place: &NodePlace) {
 }
 
 /// Runs a target on nodes that are replaced now and then.
-fn on_open_nodes<T: 'static>(
+pub fn on_open_nodes<T: 'static>(
     start: fn(NodePlace) -> T,
     check: impl Fn(&mut T, &[u8]) + 'static,
 ) -> Check {
@@ -52,7 +52,7 @@ fn on_open_nodes<T: 'static>(
 }
 
 /// Takes a length of two bytes, and so many bytes or what is left of them.
-fn take<'a>(rest: &mut &'a [u8]) -> &'a [u8] {
+pub fn take<'a>(rest: &mut &'a [u8]) -> &'a [u8] {
     let Some((length, after)) = rest.split_first_chunk::<2>() else {
         return std::mem::take(rest);
     };

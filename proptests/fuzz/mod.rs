@@ -6,6 +6,7 @@ mod briefly;
 mod calls;
 mod codecs;
 mod guests;
+mod kafka;
 mod logins;
 mod pipes;
 mod place;
@@ -50,4 +51,7 @@ targets! {
     guests::grpc_commands,
     guests::http_requests,
     guests::websocket,
+    kafka::kafka_batches,
+    kafka::kafka_port,
+    kafka::kafka_requests,
 }

@@ -17,14 +17,14 @@ use super::place::{NodePlace, Place, read_through};
 const PUBLIC: [&str; 4] = ["/health/", "/status.html", "/console", "/admin/v2/openapi"];
 
 /// Returns a node that only knows clients with tokens.
-fn secured_node() -> NodePlace {
+pub fn secured_node() -> NodePlace {
     NodePlace::new(|place, config| {
         let token_keys = place.write("token.key", SECRET);
         config.access = AccessConfig { enabled: true, token_keys, ..AccessConfig::default() };
     })
 }
 
-fn check_nothing_is_left(place: &NodePlace) {
+pub fn check_nothing_is_left(place: &NodePlace) {
     let broker = place.node().broker().expect("a broker");
     assert!(broker.loaded_topics().is_empty(), "a stranger has opened a topic");
 }

@@ -20,7 +20,7 @@ pub use format_level::{FormatLevel, Formats, StoredFormats, unzigzag, zigzag};
 pub use ids::{BookieId, CreatorToken, EntryId, LedgerId, Position};
 pub use rack::{Rack, RackError};
 pub use time::{Instant, WallTime};
-pub use topic_name::{Domain, NamespaceName, TopicName, TopicNameError};
+pub use topic_name::{Domain, NamespaceName, TOPIC_NAME_BYTES_MAX, TopicName, TopicNameError};
 pub use transaction_id::TransactionId;
 
 pub const KIBIBYTE: u64 = 1024;

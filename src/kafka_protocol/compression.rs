@@ -29,7 +29,7 @@ impl Compression {
         match self {
             Self::None => Ok(plain),
             Self::Gzip => {
-                let level = flate2::Compression::default();
+                let level = flate2::Compression::fast();
                 let mut encoder = flate2::write::GzEncoder::new(Vec::new(), level);
                 encoder.write_all(&plain)?;
                 encoder.finish()
@@ -58,11 +58,17 @@ impl Compression {
             Self::None => return Ok(packed),
             Self::Gzip => read_bounded(&mut flate2::bufread::MultiGzDecoder::new(input)),
             Self::Snappy => decompress_snappy(input),
+            Self::Lz4 if !has_independent_blocks(input) => Err(io::ErrorKind::InvalidData.into()),
             Self::Lz4 => read_bounded(&mut lz4_flex::frame::FrameDecoder::new(input)),
             Self::Zstd => read_bounded(&mut zstd::Decoder::with_buffer(input)?),
         };
         plain.map(Bytes::from)
     }
+}
+
+/// Returns whether an LZ4 frame is of the only kind that Java's consumers read.
+const fn has_independent_blocks(frame: &[u8]) -> bool {
+    matches!(frame, [0x04, 0x22, 0x4d, 0x18, flags, ..] if *flags & 0x20 != 0)
 }
 
 fn check_size(bytes: usize) -> io::Result<usize> {

@@ -57,9 +57,9 @@ impl Records {
     fn decode<'a>(&self, body: &'a [u8]) -> Option<Record<'a>> {
         let rest = &mut body.get(1..)?;
         let created = self.base_timestamp.wrapping_add(take_number(rest)?);
-        let offset_delta = u32::try_from(take_number(rest)?).ok()?;
+        let offset_delta = u32::try_from(take_short(rest)?).ok()?;
         let (key, value) = (take_bytes(rest)?, take_bytes(rest)?);
-        let count = take_number(rest).filter(|count| (0..=HEADERS_MAX).contains(count))?;
+        let count = take_short(rest).filter(|count| (0..=HEADERS_MAX).contains(count))?;
         let mut headers = Vec::new();
         for _ in 0..count {
             headers.push((take_bytes(rest)??, take_bytes(rest)?));
@@ -89,9 +89,15 @@ fn take_number(rest: &mut &[u8]) -> Option<i64> {
     decode_varint(rest).ok().map(unzigzag)
 }
 
+/// Takes a number of 32 bits. Java's consumers fail on one that is padded to more than five bytes.
+fn take_short(rest: &mut &[u8]) -> Option<i64> {
+    let before = rest.len();
+    take_number(rest).filter(|_| before - rest.len() <= 5)
+}
+
 /// Returns `Some(None)` for null, and `None` for malformed input.
 fn take_bytes<'a>(rest: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
-    match take_number(rest)? {
+    match take_short(rest)? {
         -1 => Some(None),
         length => rest.split_off(..usize::try_from(length).ok()?).map(Some),
     }

@@ -31,6 +31,11 @@ impl Parts {
         Ok(Self { metadata, bytes: parts.payload.len(), payloads: vec![parts.payload] })
     }
 
+    /// Returns the size of the payload after decompression, as its producer states it.
+    pub(super) fn plain_bytes(&self) -> usize {
+        self.bytes.max(self.metadata.uncompressed_size() as usize)
+    }
+
     fn missing_chunks(&self) -> i64 {
         i64::from(self.metadata.num_chunks_from_msg()) - self.payloads.len() as i64
     }
@@ -72,7 +77,8 @@ impl Parts {
             None => vec![(single(whole), plain)],
         };
         let keys: Vec<_> = messages.iter_mut().map(|(metadata, _)| take_key(metadata)).collect();
-        let schema = whole.schema_version.as_deref().filter(|version| !version.is_empty());
+        // It is repeated in every record, so only the eight bytes that a broker hands out are passed on.
+        let schema = whole.schema_version.as_deref().filter(|version| version.len() == 8);
         let mut records = Vec::with_capacity(messages.len());
         for ((offset_delta, key), (metadata, payload)) in (0..).zip(&keys).zip(&messages) {
             if metadata.compacted_out() {

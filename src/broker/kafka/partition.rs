@@ -16,6 +16,8 @@ use crate::{invariant, reached};
 const CHUNK_DISTANCE_MAX: u64 = 10_000;
 /// The size of one read of a search by time.
 const SEARCH_BYTES: usize = 2 << 20;
+/// Other tasks get a turn at each entry that is larger than this when decompressed.
+const QUICK_BYTES_MAX: usize = 32 << 10;
 
 /// A partition that this broker serves.
 #[derive(Clone)]
@@ -137,6 +139,9 @@ impl Partition {
             let mut parts = Parts::of(&entry.client_bytes);
             if let Ok(parts) = &mut parts {
                 self.add_chunks(entry, parts).await?;
+                if parts.plain_bytes() > QUICK_BYTES_MAX {
+                    tokio::task::yield_now().await;
+                }
             }
             parts.and_then(|parts| parts.convert(entry.message_count))
         };
@@ -157,6 +162,7 @@ impl Partition {
                 break;
             }
             next -= 1;
+            tokio::task::yield_now().await;
             if let Some((entry, _)) = self.log.read_indexed(next, 1).await?.first() {
                 next = next.min(entry.first_index);
                 if entry.attributes.part_of == last.attributes.part_of {
@@ -186,6 +192,9 @@ impl Partition {
                         && entry.attributes.commits.is_none();
                     let batch = if is_candidate { self.batch_of(entry).await? } else { None };
                     let Some(Ok(records)) = batch.map(|batch| batch.records()) else { continue };
+                    if records.bytes() > QUICK_BYTES_MAX {
+                        tokio::task::yield_now().await;
+                    }
                     for record in records.iter().flatten() {
                         let offset = entry.first_index + u64::from(record.offset_delta);
                         if offset >= start && record.timestamp >= wanted {

@@ -16,6 +16,12 @@ use crate::pulsar_protocol::{compress, encode_entry, put_in_batch};
 /// A larger batch is compressed, so that it fits into a frame as it did for its producer.
 const PLAIN_BYTES_MAX: usize = 1 << 20;
 
+/// Returns the size of a stored batch's records after decompression.
+pub(in crate::broker) fn plain_bytes(stored: &Bytes) -> usize {
+    let records = Batch::of_stored(stored.clone()).and_then(|batch| batch.records());
+    records.map_or(0, |records| records.bytes())
+}
+
 /// Returns the entry for a stored batch whose first record has this offset.
 pub(in crate::broker) fn convert(stored: &Bytes, offset: u64) -> Result<Bytes, String> {
     let batch = Batch::of_stored(stored.clone()).map_err(|error| error.to_string())?;

@@ -22,6 +22,8 @@ const AHEAD_ENTRIES_MIN: usize = 17;
 /// The size of a run that is read ahead.
 const RUN_BYTES: u32 = 2 * 1024 * 1024;
 const RUN_ENTRIES: u32 = 8 * 1024;
+/// The decompressed size of Kafka's batches after which a read for another protocol ends.
+const CONVERTED_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Entries examined together by a search by time.
 const SEARCH_ENTRIES: i64 = 4096;
 
@@ -55,6 +57,23 @@ impl StoredEntry {
         // Batches are checked before they are stored. Otherwise the client reports a corrupt message.
         let converted = to_pulsar::convert(&self.client_bytes, self.first_index);
         converted.unwrap_or_else(|_| self.client_bytes.clone())
+    }
+
+    /// Shortens a read to the entries that may be converted at once. A few bytes of Kafka's can stand for
+    /// megabytes.
+    pub fn limit_conversion(entries: &mut Vec<Self>) {
+        let mut bytes = 0;
+        let is_enough = |entry: &Self| {
+            if entry.attributes.is_kafka {
+                bytes += to_pulsar::plain_bytes(&entry.client_bytes);
+            }
+            bytes >= CONVERTED_BYTES_MAX
+        };
+        // The last entry need not be decompressed to know that none follows.
+        if let Some(last) = entries.iter().take(entries.len().saturating_sub(1)).position(is_enough)
+        {
+            entries.truncate(last + 1);
+        }
     }
 }
 

@@ -213,6 +213,7 @@ impl TopicTask {
                 "entries to redeliver are no longer stored"
             );
         }
+        StoredEntry::limit_conversion(&mut answer.entries);
         self.storing.read.add(answer.entries.len() as u64, 0, self.now);
         let mut content = ReadContent { entries: answer.entries, ack_sets: BTreeMap::new() };
         let hidden = self.ledger.isolate(&mut content.entries);

@@ -17,6 +17,8 @@ use crate::domain::{Domain, NamespaceName, TopicName};
 use crate::kafka_protocol::{ErrorCode, RequestHeader, Uuid};
 use crate::runtime::{Accepted, Mutex, PeerCertificate, Runtime, Watched, is_loopback};
 
+/// A larger response counts in the node's budget for unfinished frames until it is written.
+pub(super) const UNCHARGED_BYTES_MAX: usize = 128 << 10;
 const TOPIC_BYTES_MAX: usize = 249;
 const RESERVED: [&str; 4] = [".", "..", "__consumer_offsets", "__transaction_state"];
 

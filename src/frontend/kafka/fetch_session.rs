@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::domain::TOPIC_NAME_BYTES_MAX;
 use crate::kafka_protocol::messages::fetch::{FetchPartition, PartitionData, Request};
 use crate::kafka_protocol::{ErrorCode, Uuid};
 
@@ -20,6 +21,9 @@ pub(super) struct TopicKey {
 
 impl TopicKey {
     pub(super) fn new(name: &str, id: Uuid) -> Self {
+        // A name is compared for each of its partitions. One that is cut here is still too long to be valid.
+        let name =
+            (TOPIC_NAME_BYTES_MAX + 1..name.len()).find_map(|end| name.get(..end)).unwrap_or(name);
         Self { id, name: name.into() }
     }
 

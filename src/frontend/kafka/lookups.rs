@@ -19,6 +19,8 @@ const NAMES_MAX: usize = 200_000;
 const PARTITIONS_MAX: usize = 20_000;
 /// Partitions that one request loads at the same time.
 const LOADS_MAX: usize = 32;
+/// Partitions of a request after which other tasks get a turn.
+const KEYS_PER_TURN: usize = 1024;
 /// Searches for unknown topic ids in one request. Further ids count as unknown, and clients ask again.
 const SEARCHES_MAX: u32 = 4;
 
@@ -128,6 +130,9 @@ impl<'a> Lookups<'a> {
         let call = self.call;
         let (mut found, mut missing) = (Vec::with_capacity(keys.len()), Vec::new());
         for (place, (key, _)) in keys.iter().enumerate() {
+            if place % KEYS_PER_TURN == KEYS_PER_TURN - 1 {
+                tokio::task::yield_now().await;
+            }
             let known = call.partitions.lock().get(key).cloned();
             if let Some(known) = known
                 && known.is_current(&call.broker).await
@@ -137,7 +142,7 @@ impl<'a> Lookups<'a> {
             }
             call.partitions.lock().remove(key);
             let name = self.partition_name(key).await;
-            found.push(Err(name.clone().err().unwrap_or_default()));
+            found.push(Err(name.clone().err().unwrap_or_default().at(place)));
             missing.extend(name.map(|name| (place, name)));
         }
         for group in missing.chunks(LOADS_MAX) {
@@ -145,7 +150,7 @@ impl<'a> Lookups<'a> {
             for ((place, name), loaded) in group.iter().zip(loading.await) {
                 found[*place] = match loaded {
                     Ok(partition) => Ok(self.keep(&keys[*place].0, partition)),
-                    Err(error) => Err(self.with_leader(error.into(), name).await),
+                    Err(error) => Err(self.with_leader(error.into(), name).await.at(*place)),
                 };
             }
         }

@@ -5,6 +5,9 @@ use std::collections::BTreeSet;
 use crate::broker::{BrokerError, NumberedError, PublishError};
 use crate::kafka_protocol::{BatchError, ErrorCode};
 
+/// Partitions of a request whose refusals have a message, which may be a hundred times their size.
+const EXPLAINED_MAX: usize = 1000;
+
 /// A broker as one client reaches it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Node {
@@ -25,6 +28,11 @@ pub(super) struct Refusal {
 impl Refusal {
     pub(super) fn new(code: ErrorCode, message: impl ToString) -> Self {
         Self { code, message: Some(message.to_string()), leader: None }
+    }
+
+    /// Returns the refusal for the partition at this place of a request.
+    pub(super) fn at(self, place: usize) -> Self {
+        Self { message: self.message.filter(|_| place < EXPLAINED_MAX), ..self }
     }
 }
 

@@ -10,7 +10,7 @@ use futures_util::stream::FuturesOrdered;
 use tokio::io::ReadHalf;
 
 use super::api::{self, Answer, Close, Writers};
-use super::connection::{Connection, Shared};
+use super::connection::{Connection, Shared, UNCHARGED_BYTES_MAX};
 use crate::connection::{InFlight, OpenConnection, Outbox, ReceiveBuffer, Writer, outbox};
 use crate::domain::Instant;
 use crate::kafka_protocol::{frame_length, next_frame};
@@ -25,7 +25,7 @@ const REQUEST_BYTES_MAX: usize = 8 << 20;
 const PENDING_MAX: usize = 4_000;
 const PENDING_BYTES_MAX: usize = 32 << 20;
 /// Above twice this size of unwritten responses, no further request begins.
-const OUTBOUND_BYTES_MAX: usize = 1 << 20;
+const OUTBOUND_BYTES_MAX: usize = UNCHARGED_BYTES_MAX / 2;
 /// The interval at which the following limits are checked. Each ends the connection.
 const TICK: Duration = Duration::from_secs(10);
 const LOGIN_LIMIT: Duration = Duration::from_secs(10);
@@ -75,7 +75,7 @@ pub(super) async fn serve(shared: Arc<Shared>, accepted: Accepted, open: Arc<Ope
         write_limit: WRITE_LIMIT,
         resume: |_| {},
     };
-    let writer = connection.runtime.tasks.spawn("kafka-writer", writer.run(queue));
+    let mut writer = connection.runtime.tasks.spawn("kafka-writer", writer.run(queue));
     if let Err(Close(reason)) = Box::pin(requests.read()).await {
         let client = connection.facts.lock().client_version.clone();
         open.protocol_error(&format_args!("{reason} (client {client})"));
@@ -85,14 +85,30 @@ pub(super) async fn serve(shared: Arc<Shared>, accepted: Accepted, open: Arc<Ope
     drop(buffer);
     let draining = async {
         while let Some(Ok(response)) = running.next().await {
-            outbox.push(response, None);
+            send(&open, &outbox, response);
         }
     };
     let _ = clock.timeout(DRAIN_LIMIT, draining).await;
     connection.leave_groups();
     outbox.end();
-    // The writer ends by itself: it limits the time spent on a client that does not read.
-    let _ = writer.await;
+    let stop = open.stop().signal();
+    tokio::select! {
+        biased;
+        // The writer ends by itself: it limits the time spent on a client that does not read.
+        _ = &mut writer => {}
+        // The budget no longer counts the responses of a connection that it has closed.
+        () = stop.triggered(), if outbox.is_over_limit() => writer.abort(),
+    }
+}
+
+fn send(open: &OpenConnection, outbox: &Outbox, response: Bytes) {
+    let bytes = response.len();
+    outbox.push(response, None);
+    if bytes > UNCHARGED_BYTES_MAX {
+        let mut charge = open.charge();
+        charge.set(bytes, true);
+        outbox.when_written(move || drop(charge));
+    }
 }
 
 impl Requests {
@@ -161,7 +177,7 @@ impl Requests {
         // No later response may take the place of the missing one.
         let response = answer.inspect_err(|_| self.running = FuturesOrdered::new())?;
         if !response.is_empty() {
-            self.outbox.push(response, None);
+            send(&self.connection.open, &self.outbox, response);
         }
         if self.answered_at.is_some() || self.connection.principal().is_some() {
             self.answered_at = Some(self.connection.runtime.clock.now());

@@ -6,7 +6,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tonic::Status;
 
 use super::record;
-use crate::broker::Topic;
+use crate::broker::{StoredEntry, Topic};
 use crate::domain::WallTime;
 use crate::frontend::grpc::GrpcConfig;
 use crate::frontend::grpc::refusal::Refusal;
@@ -70,7 +70,8 @@ impl ReadSession {
     async fn answer(&mut self) -> Result<Option<wire::ReadStreamAnswer>, Refusal> {
         while self.left > 0 {
             let wanted = usize::try_from(self.left.min(RECORDS_MAX)).unwrap_or(1);
-            let entries = self.topic.log()?.read(self.next, wanted, self.bytes_max).await?;
+            let mut entries = self.topic.log()?.read(self.next, wanted, self.bytes_max).await?;
+            StoredEntry::limit_conversion(&mut entries);
             if entries.is_empty() {
                 if !self.follow {
                     return Ok(None);

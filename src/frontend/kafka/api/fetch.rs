@@ -10,7 +10,8 @@ use futures_util::stream::FuturesUnordered;
 use crate::access::Operation;
 use crate::broker::LogEnd;
 use crate::broker::kafka::Partition;
-use crate::frontend::kafka::connection::Call;
+use crate::connection::RECEIVE_BYTES_MAX;
+use crate::frontend::kafka::connection::{Call, UNCHARGED_BYTES_MAX};
 use crate::frontend::kafka::lookups::Lookups;
 use crate::frontend::kafka::refusal::Refusal;
 use crate::kafka_protocol::messages::fetch::*;
@@ -94,6 +95,13 @@ fn size(bytes: i32) -> usize {
     usize::try_from(bytes).unwrap_or(0).min(RESPONSE_BYTES_MAX)
 }
 
+/// Returns the size of the next response. It shrinks while clients are slow to read theirs, long before the
+/// node's budget would close their connections.
+fn affordable(call: &Call) -> usize {
+    let free = (RECEIVE_BYTES_MAX / 4).saturating_sub(call.config.budget.held());
+    (free / 8).max(UNCHARGED_BYTES_MAX / 2)
+}
+
 async fn gather(call: &Call, request: &Request, readings: &mut [Reading]) {
     let wait = Duration::from_millis(request.max_wait_ms.try_into().unwrap_or(0));
     let mut deadline = call.runtime.clock.sleep(wait.min(WAIT_MAX));
@@ -104,13 +112,22 @@ async fn gather(call: &Call, request: &Request, readings: &mut [Reading]) {
         reads_zstd: call.version() >= ZSTD_FROM,
         is_urgent: wait.is_zero(),
     };
+    let (mut charge, mut charged) = (call.open.charge(), 0);
     loop {
+        progress.bytes_max = progress.bytes_max.min(affordable(call));
         for reading in &mut *readings {
             if let Err(refusal) = reading.advance(&mut progress).await {
                 (reading.partition, progress.is_urgent) = (Err(refusal), true);
             }
+            if progress.bytes > charged + UNCHARGED_BYTES_MAX {
+                charged = progress.bytes;
+                charge.set(charged, false);
+                progress.bytes_max = progress.bytes_max.min(affordable(call));
+            }
         }
-        if progress.is_urgent || progress.bytes >= size(request.min_bytes) {
+        if progress.is_urgent
+            || progress.bytes >= size(request.min_bytes).min(progress.bytes_max.max(1))
+        {
             return;
         }
         let mut changes: FuturesUnordered<_> = readings

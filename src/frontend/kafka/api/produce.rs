@@ -132,7 +132,7 @@ pub(super) async fn append(call: &Call, mut request: Request, writers: &mut Writ
         if header.producer.is_some() && result.as_ref().is_err_and(is_transient) {
             writers.note_refused(place, header, call.runtime.clock.now());
         }
-        results.push(result);
+        results.push(result.map_err(|refusal| refusal.at(results.len())));
         if header.compression != Compression::None {
             // Decompression may have taken long.
             tokio::task::yield_now().await;
