@@ -43,6 +43,7 @@ PARTS = [
     # One seed in five has this workload, and one in 267 all four others.
     campaign("swarms with features", 5200, "--topology swarm --with features=true"),
     campaign("swarms with the other workloads", 280_000, "--topology swarm --with keys=true --with tables=true --with transfers=true --with guests=true"),
+    campaign("swarms with Kafka", 5200, "--topology swarm --with kafka=true"),
     campaign("wrong clocks", 200, "--topology swarm --profile clock"),
     campaign("mixed versions", 200, "--topology swarm --versions mixed"),
     ("crash states", f"{SEAWALL} sim crash-states", r"PASSED .*"),

@@ -2,7 +2,8 @@
 """Checks that tests and simulator catch the planted bugs (docs/internals/planted_bugs.md).
 
     planted.py build              write the copy with all bugs and build it
-    planted.py test               run all tests with no bug awake
+    planted.py program            the same without the unit tests
+    planted.py test [KINDS...]    run the unit, scenario and property tests with no bug awake
     planted.py hunt [NAMES...]    hunt these bugs, or all; results of earlier hunts in the same sources are kept
     planted.py sample COUNT KEY   hunt so many bugs of each kind, chosen by KEY
     planted.py table              print the results of the last hunts
@@ -84,10 +85,10 @@ def cargo(*arguments):
     return subprocess.run(["cargo", *arguments, "--profile", "proof"], cwd=COPY, env=environment, text=True, stdout=subprocess.PIPE)
 
 
-def build():
+def build(has_units=True):
     built = {"sources": hash_of_sources(), "rows": hash_of(rows())}
     write_copy()
-    for what in (["--lib", *UNOPTIMIZED], ["--test", "sim-tests", "--test", "proptests"]):
+    for what in [["--test", "sim-tests", "--test", "proptests"], ["--lib", *UNOPTIMIZED]][:1 + has_units]:
         done = cargo("test", "--no-run", "--message-format=json-render-diagnostics", *what)
         if done.returncode:
             sys.exit("the copy with planted bugs does not build")
@@ -96,7 +97,8 @@ def build():
             if message.get("executable"):
                 target = message["target"]
                 built["unit" if target["kind"] == ["lib"] else target["name"]] = message["executable"]
-    BINARIES.write_text(json.dumps(built, indent=1))
+    if has_units:
+        BINARIES.write_text(json.dumps(built, indent=1))
 
 
 def load():
@@ -107,16 +109,16 @@ def load():
     return built
 
 
-def test():
+def test(kinds):
     built = load()
     environment = dict(os.environ, CARGO_MANIFEST_DIR=str(ROOT))
     environment.pop("SEAWALL_PLANTED", None)
-    binaries = [built["unit"], built["sim-tests"], built["proptests"]]
-    passed = all([subprocess.run([binary, "--test-threads", "4"], cwd=COPY, env=environment).returncode == 0 for binary in binaries])
-    if passed:
-        with RESULTS.open("a") as out:
-            out.write(json.dumps({"key": hash_of(built["sources"], ALL_TESTS), "good": True}) + "\n")
-    return passed
+    passed = [KINDS[kind] for kind in kinds
+              if subprocess.run([built[KINDS[kind]], "--test-threads", "4"], cwd=COPY, env=environment).returncode == 0]
+    with RESULTS.open("a") as out:
+        for binary in passed:
+            out.write(json.dumps({"key": hash_of(built["sources"], ALL_TESTS, binary), "good": True}) + "\n")
+    return len(passed) == len(kinds)
 
 
 def run(command, bug, **variables):
@@ -209,8 +211,7 @@ def hunt(chosen):
     kinds = [(row, kind) for row in chosen for kind in KINDS if kind in row["caught_by"]]
     known = results()
     sound = {(kind, row["caught_by"][kind]) for row, kind in kinds}
-    if hash_of(built["sources"], ALL_TESTS) in known:
-        sound = {one for one in sound if one[0] == "simulator"}
+    sound = {one for one in sound if hash_of(built["sources"], ALL_TESTS, KINDS[one[0]]) not in known}
     tasks = {hash_of(built["sources"], *one): (one, None) for one in sorted(sound)}
     tasks.update({hash_of(built["sources"], row, kind): (kind, row) for row, kind in kinds})
     due = [key for key in tasks if not known.get(key, {}).get("good")]
@@ -272,13 +273,15 @@ def score():
 def main(action, *arguments):
     if action == "build":
         build()
+    elif action == "program":
+        build(has_units=False)
     elif action == "hunt":
         known = {row["name"]: row for row in rows()}
         if unknown := [name for name in arguments if name not in known]:
             sys.exit(f"no planted bug is called {' '.join(unknown)}")
         sys.exit(not hunt([known[name] for name in arguments or known]))
     elif action == "test":
-        sys.exit(not test())
+        sys.exit(not test(arguments or ["unit", "scenario", "property"]))
     elif action == "sample":
         sys.exit(not hunt(sample(*arguments)))
     elif action == "score":
