@@ -240,7 +240,7 @@ impl<S: AsyncWrite + Unpin, R: Fn(u64)> Writer<S, R> {
 }
 
 /// Adds the responses that other tasks are about to queue. One synced journal group answers
-/// publishes to many topics, each in its own task; without this wait every receipt would be a write
+/// publishes to many topics, one after another; without this wait every receipt would be a write
 /// of its own. A client without further pending publishes is answered at once.
 async fn collect(
     outbox: &Outbox,

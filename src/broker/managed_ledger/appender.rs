@@ -1,6 +1,6 @@
 //! The write side of a managed ledger: performs what the machine decides. Sends entries to the
-//! writer of the open ledger and runs at most one rollover step at a time. Owned by the topic's
-//! task, which passes it events and handles the result of each turn.
+//! writer of the open ledger and runs at most one rollover step at a time. Owned by the topic,
+//! which passes it events and handles the result of each turn.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -6,9 +6,10 @@ use std::sync::atomic::Ordering;
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
-use super::command::{ConsumerAddress, Reply};
+use super::command::{Command, ConsumerAddress, Reply};
 use super::compacted::acknowledge_in_order;
 use super::dispatching::identity;
+use super::handle::Consumer;
 use super::job::Finished;
 use super::task::TopicTask;
 use crate::broker::dispatch::Event;
@@ -18,6 +19,52 @@ use crate::broker::messages::{
 };
 use crate::broker::subscription::{ConnectedConsumer, Subscription};
 use crate::domain::{Position, TransactionId};
+
+impl Consumer {
+    /// Acknowledges messages. The answer arrives once the acknowledgement is durable; the receiver
+    /// may be dropped. If the topic's queue is full, the acknowledgement is dropped and the answer
+    /// reports it.
+    pub fn acknowledge(&self, request: AckRequest) -> oneshot::Receiver<Result<(), AckError>> {
+        self.send_ack(|consumer, reply| Command::Acknowledge { consumer, request, reply })
+    }
+
+    /// Acknowledges messages in a transaction, which must have been announced to its coordinator. No
+    /// consumer gets them before it ends.
+    pub fn acknowledge_in(
+        &self,
+        id: TransactionId,
+        ack_type: AckType,
+        acks: Vec<TransactionAck>,
+    ) -> oneshot::Receiver<Result<(), AckError>> {
+        self.send_ack(|consumer, reply| Command::AcknowledgeIn {
+            consumer,
+            id,
+            ack_type,
+            acks,
+            reply,
+        })
+    }
+
+    fn send_ack(
+        &self,
+        command: impl FnOnce(ConsumerAddress, Reply<Result<(), AckError>>) -> Command,
+    ) -> oneshot::Receiver<Result<(), AckError>> {
+        let (reply, answer) = oneshot::channel();
+        let mailbox = &self.inner.topic.mailbox;
+        let refused = mailbox.try_send(command(self.inner.address.clone(), reply));
+        if let Err(Command::Acknowledge { reply, .. } | Command::AcknowledgeIn { reply, .. }) =
+            refused
+        {
+            let error = if mailbox.is_closed() {
+                AckError::ConsumerClosed
+            } else {
+                AckError::OutcomeUnknown("the topic's queue is full".to_owned())
+            };
+            let _ = reply.send(Err(error));
+        }
+        answer
+    }
+}
 
 impl TopicTask {
     /// Returns the subscription of a consumer that is still connected.

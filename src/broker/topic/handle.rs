@@ -13,8 +13,8 @@ use crate::broker::compaction::{CompactionStats, Compactor};
 use crate::broker::error::BrokerError;
 use crate::broker::managed_ledger::{ManagedLedgerError, NumberedLog};
 use crate::broker::messages::{
-    AckError, AckRequest, AckType, ConsumerSink, InitialPosition, LastMessage, ProducerKey,
-    ProducerOptions, ProducerSink, SeekTarget, SkipTo, SubscribeOptions, TransactionAck,
+    ConsumerSink, InitialPosition, LastMessage, ProducerKey, ProducerOptions, ProducerSink,
+    SeekTarget, SkipTo, SubscribeOptions,
 };
 use crate::broker::quota::TenantUse;
 use crate::broker::stats::{ConsumerStats, TopicStats};
@@ -370,50 +370,6 @@ impl Consumer {
     pub fn resume(&self) {
         let _ =
             self.inner.topic.mailbox.send_unbounded(Command::Resume(self.inner.address.clone()));
-    }
-
-    /// Acknowledges messages. The answer arrives once the acknowledgement is durable; the receiver
-    /// may be dropped. If the topic's queue is full, the acknowledgement is dropped and the answer
-    /// reports it.
-    pub fn acknowledge(&self, request: AckRequest) -> oneshot::Receiver<Result<(), AckError>> {
-        self.send_ack(|consumer, reply| Command::Acknowledge { consumer, request, reply })
-    }
-
-    /// Acknowledges messages in a transaction, which must have been announced to its coordinator. No
-    /// consumer gets them before it ends.
-    pub fn acknowledge_in(
-        &self,
-        id: TransactionId,
-        ack_type: AckType,
-        acks: Vec<TransactionAck>,
-    ) -> oneshot::Receiver<Result<(), AckError>> {
-        self.send_ack(|consumer, reply| Command::AcknowledgeIn {
-            consumer,
-            id,
-            ack_type,
-            acks,
-            reply,
-        })
-    }
-
-    fn send_ack(
-        &self,
-        command: impl FnOnce(ConsumerAddress, Reply<Result<(), AckError>>) -> Command,
-    ) -> oneshot::Receiver<Result<(), AckError>> {
-        let (reply, answer) = oneshot::channel();
-        let mailbox = &self.inner.topic.mailbox;
-        let refused = mailbox.try_send(command(self.inner.address.clone(), reply));
-        if let Err(Command::Acknowledge { reply, .. } | Command::AcknowledgeIn { reply, .. }) =
-            refused
-        {
-            let error = if mailbox.is_closed() {
-                AckError::ConsumerClosed
-            } else {
-                AckError::OutcomeUnknown("the topic's queue is full".to_owned())
-            };
-            let _ = reply.send(Err(error));
-        }
-        answer
     }
 
     /// Requests redelivery of these entries, or of everything this consumer has not acknowledged.

@@ -39,7 +39,7 @@ impl TopicTask {
     /// continue: it starts jobs, serves consumers and keeps the time.
     pub(super) fn short_turn(&mut self, command: Command) -> bool {
         self.begin_turn();
-        self.execute(command);
+        self.write(command);
         self.end_turn();
         self.ended
             || self.has_new_data
@@ -48,7 +48,19 @@ impl TopicTask {
             || self.next_release().is_some_and(|due| due < self.wake_at)
     }
 
-    pub(super) fn publish(&mut self, key: ProducerKey, mut entries: Vec<Publish>, admitted: bool) {
+    /// Executes a publish, or an event of the ledger such as a confirmation.
+    pub(super) fn write(&mut self, command: Command) {
+        match command {
+            _ if self.ended => {}
+            Command::Publish { producer, entries, admitted } => {
+                self.publish(producer, entries, admitted);
+            }
+            Command::Ledger(event) => self.appender.take(event),
+            _ => invariant!(false, "a command outside the task of {}", self.shared.name),
+        }
+    }
+
+    fn publish(&mut self, key: ProducerKey, mut entries: Vec<Publish>, admitted: bool) {
         let rules = MessageRules::of(&self.policies, &self.shared.name);
         let Some((place, error)) = rules.first_refused(&entries).filter(|_| admitted) else {
             return self.take_entries(key, entries, admitted, None);

@@ -233,10 +233,7 @@ impl TopicTask {
             return;
         }
         match command {
-            Command::Publish { producer, entries, admitted } => {
-                self.publish(producer, entries, admitted);
-            }
-            Command::Ledger(event) => self.appender.take(event),
+            Command::Publish { .. } | Command::Ledger(_) => self.write(command),
             Command::AddProducer(request) => self.add_producer(request),
             Command::CloseProducer { producer, reply } => {
                 self.producers.begin_close(producer, reply);
