@@ -96,6 +96,9 @@ def expansion(node, connect):
         request(32, 1, array([b"\2" + string("wide") + pack(">i", -1)] * (MANY // 5)) + b"\1"),
     ]:
         assert len(connect().offer(content).answer() or b"") < 10 * MIB, content[:40]
+    prefix = f"new-{random.random()}-"
+    connect().offer(request(3, 1, array([string(f"{prefix}{number}") for number in range(200)]))).answer()
+    assert 0 < connect().offer(request(3, 0, array([]))).answer().count(prefix.encode()) < 100, "one request creates any number of topics"
 
 
 def stored_bombs(node, connect):

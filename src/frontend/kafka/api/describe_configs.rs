@@ -1,5 +1,7 @@
 //! DescribeConfigs: all configs of topics, and those of a broker that tools look for.
 
+use std::collections::BTreeSet;
+
 use crate::access::Operation;
 use crate::broker::kafka::config_table::{self, Kind};
 use crate::broker::kafka::{ShownConfig, TopicConfigs};
@@ -24,7 +26,10 @@ const RESOURCES_MAX: usize = 10_000;
 
 type Described = DescribeConfigsResourceResult;
 
-pub(super) async fn handle(call: &Call, request: Request) -> Response {
+pub(super) async fn handle(call: &Call, mut request: Request) -> Response {
+    // Repetitions would multiply the size of the response.
+    let mut seen = BTreeSet::new();
+    request.resources.retain(|one| seen.insert((one.resource_type, one.resource_name.clone())));
     let mut response = Response::default();
     for DescribeConfigsResource { resource_type, resource_name, configuration_keys } in
         request.resources

@@ -10,7 +10,7 @@ use futures_util::stream::FuturesUnordered;
 use crate::access::Operation;
 use crate::broker::LogEnd;
 use crate::broker::kafka::Partition;
-use crate::connection::RECEIVE_BYTES_MAX;
+use crate::connection::{Charge, RECEIVE_BYTES_MAX};
 use crate::frontend::kafka::connection::{Call, UNCHARGED_BYTES_MAX};
 use crate::frontend::kafka::lookups::Lookups;
 use crate::frontend::kafka::refusal::Refusal;
@@ -38,6 +38,7 @@ struct Reading {
 struct Progress {
     bytes: usize,
     bytes_max: usize,
+    charge: Charge,
     reads_committed: bool,
     reads_zstd: bool,
     /// Waiting would not help: there is an error, or more than fits.
@@ -108,21 +109,15 @@ async fn gather(call: &Call, request: &Request, readings: &mut [Reading]) {
     let mut progress = Progress {
         bytes: 0,
         bytes_max: size(request.max_bytes),
+        charge: call.open.charge(),
         reads_committed: request.isolation_level == 1,
         reads_zstd: call.version() >= ZSTD_FROM,
         is_urgent: wait.is_zero(),
     };
-    let (mut charge, mut charged) = (call.open.charge(), 0);
     loop {
-        progress.bytes_max = progress.bytes_max.min(affordable(call));
         for reading in &mut *readings {
-            if let Err(refusal) = reading.advance(&mut progress).await {
+            if let Err(refusal) = reading.advance(call, &mut progress).await {
                 (reading.partition, progress.is_urgent) = (Err(refusal), true);
-            }
-            if progress.bytes > charged + UNCHARGED_BYTES_MAX {
-                charged = progress.bytes;
-                charge.set(charged, false);
-                progress.bytes_max = progress.bytes_max.min(affordable(call));
             }
         }
         if progress.is_urgent
@@ -130,6 +125,8 @@ async fn gather(call: &Call, request: &Request, readings: &mut [Reading]) {
         {
             return;
         }
+        let is_large = progress.bytes > UNCHARGED_BYTES_MAX;
+        progress.charge.set(if is_large { progress.bytes } else { 0 }, false);
         let mut changes: FuturesUnordered<_> = readings
             .iter()
             .filter_map(|one| Some(one.partition.as_ref().ok()?.log.moved_from(one.end?)))
@@ -156,7 +153,7 @@ impl Reading {
     }
 
     /// Reads what is new since the last call.
-    async fn advance(&mut self, progress: &mut Progress) -> Result<(), Refusal> {
+    async fn advance(&mut self, call: &Call, progress: &mut Progress) -> Result<(), Refusal> {
         let partition = self.partition.as_ref().map_err(Refusal::clone)?;
         let log = &partition.log;
         log.check_open()?;
@@ -175,9 +172,15 @@ impl Reading {
             return Err(ErrorCode::OFFSET_OUT_OF_RANGE.into());
         };
         let limit = if progress.reads_committed { stable } else { end.index };
+        if next >= limit {
+            return Ok(());
+        }
+        progress.bytes_max = progress.bytes_max.min(affordable(call));
         let room = self.bytes_max.saturating_sub(self.records.len());
         let room = room.min(progress.bytes_max.saturating_sub(progress.bytes));
-        if next < limit && (room > 0 || progress.bytes == 0) {
+        if room > 0 || progress.bytes == 0 {
+            // Charged in advance, because many requests may wait for the disk together.
+            progress.charge.set(progress.bytes + room, false);
             let fetched = partition.fetch(next..limit, room, progress.reads_committed).await?;
             // Only the first batch of a response may exceed the limits.
             if fetched.batches.len() > 1 || fetched.bytes <= room || progress.bytes == 0 {

@@ -14,6 +14,9 @@ use crate::frontend::kafka::rights::Object;
 use crate::kafka_protocol::ErrorCode;
 use crate::kafka_protocol::messages::metadata::*;
 
+/// Topics that one request creates. Further ones are unknown, as all are at first in Kafka, and clients ask again.
+const CREATIONS_MAX: usize = 32;
+
 pub(super) async fn handle(call: &Call, request: Request) -> Response {
     describe(call, request).await.unwrap_or_else(|error| {
         // The response has no error code, and clients would believe an empty one. They ask another broker.
@@ -73,7 +76,7 @@ async fn topics(
         let all = all.filter(|topic| call.permits(Operation::Describe, Object::Topic(&topic.name)));
         return Ok(all.map(|topic| (TopicKey::new("", topic.id), Ok(topic))).collect());
     };
-    let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
+    let (mut found, mut seen, mut created) = (Vec::new(), BTreeSet::new(), 0);
     for MetadataRequestTopic { topic_id, name } in named {
         let key = match name.as_deref().filter(|name| !name.is_empty()) {
             Some(name) => TopicKey::named(name),
@@ -82,7 +85,10 @@ async fn topics(
         if seen.insert(key.clone()) {
             let topic = match lookups.topic(&key).await {
                 Err(Refusal { code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, .. }) => {
-                    Box::pin(create(call, &key.name, request.allow_auto_topic_creation)).await
+                    let is_wanted = request.allow_auto_topic_creation && created < CREATIONS_MAX;
+                    let topic = Box::pin(create(call, &key.name, is_wanted)).await;
+                    created += usize::from(topic.is_ok());
+                    topic
                 }
                 topic => topic,
             };
