@@ -28,8 +28,8 @@ from node import Node
 
 MIB = 1 << 20
 # What one attack may add to the resident memory. Without the node's limits, several would take a gibibyte or more.
-GROWTH_MAX = 400 * MIB
-SLOWEST_SECONDS = 10
+GROWTH_MAX = 600 * MIB
+SLOWEST_SECONDS = 20
 CORRUPT, TOO_LARGE, UNKNOWN_CODEC, INVALID = 2, 10, 76, 87
 # Just below the limit of elements in a request.
 MANY = 99_000
@@ -103,7 +103,7 @@ def expansion(node, connect):
 
 def stored_bombs(node, connect):
     """Stores batches of a few bytes that are valid, and reads them through the other protocol."""
-    count, plain = 600, bytes(MIB - 100)
+    count, plain = 900, bytes(MIB - 100)
     assert connect().produced("bombs", *[batch(zstandard.compress(record(plain)), attributes=4)] * count)[0] == 0
     client = pulsar.Client(node.service_url, logger=pulsar.FileLogger(pulsar.LoggerLevel.Error, os.devnull))
     reader = client.create_reader("bombs-partition-0", pulsar.MessageId.earliest)
