@@ -13,6 +13,7 @@ import time
 import urllib.request
 
 import pulsar
+from confluent_kafka import Consumer, TopicPartition
 from playwright.sync_api import expect, sync_playwright
 
 from node import Node
@@ -104,6 +105,9 @@ def fill_node(node, client):
     producer.send(json.dumps({"order": 9007199254740993, "lines": [{"article": "shell"}]}).encode(), partition_key="k1", properties={"from": "test"})
     producer.send(HOSTILE.encode(), properties={HOSTILE: HOSTILE}, partition_key=HOSTILE)
     producer.send(bytes(range(256)))
+    group = Consumer({"bootstrap.servers": node.kafka_address, "group.id": "audit"})
+    group.commit(offsets=[TopicPartition("orders", 0, 1)], asynchronous=False)
+    group.close()
     return producer, consumer
 
 
@@ -136,6 +140,7 @@ def look_at_messages(page):
 def look_at_the_topic(page):
     tab = page.tab
     page.go(f"{TOPIC}/subscriptions")
+    expect(tab.locator("[aria-label='Kafka groups'] td")).to_have_text(["audit", "classic", "3", "3", "0", "Empty"])
     tab.click("#page td a:text-is('billing')")
     page.see("What is it waiting for?", "till", "Backlog")
     tab.click("button:text-is('Reset')")

@@ -226,10 +226,27 @@ pub struct Delivery {
     pub client_bytes: Bytes,
 }
 
+/// One entry without its payload.
+pub struct Outline {
+    pub position: Position,
+    /// The indexes of its messages in the topic.
+    pub indexes: std::ops::Range<u64>,
+    /// As in [`Delivery`].
+    pub ack_set: Option<Vec<u64>>,
+    pub attributes: EntryAttributes,
+    pub bytes: usize,
+}
+
 /// Receives a consumer's deliveries. Calls are short and never block.
 pub trait ConsumerSink: Send + Sync {
     /// Receives entries, in order.
     fn deliver(&self, deliveries: Vec<Delivery>);
+    /// Returns whether the consumer reads payloads from the log itself.
+    fn wants_outlines(&self) -> bool {
+        false
+    }
+    /// Receives the entries of such a consumer, in order.
+    fn outline(&self, _outlines: Vec<Outline>) {}
     /// Returns false while the connection holds more unsent bytes than its budget. Dispatch then
     /// skips this consumer until the front end calls [`super::Consumer::resume`].
     fn has_room(&self) -> bool;

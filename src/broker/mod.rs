@@ -27,6 +27,7 @@ mod quota;
 mod rate_limit;
 mod schema;
 mod service;
+pub mod share;
 mod sleepers;
 mod stats;
 mod subscription;
@@ -54,8 +55,8 @@ pub use managed_ledger::{
 pub use messages::{
     AccessMode, AckError, AckRequest, AckTarget, AckType, AppendSession, AppendTerms, CloseReason,
     ConnectionInfo, ConsumerSink, Delivery, DispatchMode, InitialPosition, KeyRange, KeySharing,
-    LastMessage, ProducerKey, ProducerOptions, ProducerSink, Publish, PublishError, PublishOutcome,
-    SeekTarget, SkipTo, SubscribeOptions, SubscriptionType, TransactionAck,
+    LastMessage, Outline, ProducerKey, ProducerOptions, ProducerSink, Publish, PublishError,
+    PublishOutcome, SeekTarget, SkipTo, SubscribeOptions, SubscriptionType, TransactionAck,
 };
 pub use ownership::{
     BrokerAddresses, BrokerInstance, BrokerRecord, Bundle, Leader, ListenerUrls, LoadFigures,

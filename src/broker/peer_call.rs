@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::error::BrokerError;
 use super::ownership::{BrokerAddresses, Lookup};
 use super::service::Broker;
+use super::share::ShareRequest;
 use super::transaction::Enlistment;
 use crate::domain::TopicName;
 
@@ -28,6 +29,12 @@ pub(super) enum PeerCall {
     /// Reads the record with this key again, of which every broker has a copy.
     Reread(String),
     Enlist(Enlistment),
+    /// Returns the first offset of a partition, and the one after its last.
+    Bounds(String),
+    /// Returns the offsets that the coordinator with this topic has for a topic id.
+    GroupOffsets(String, u128),
+    /// Describes or changes a subscription of a partition for a share group.
+    Share(String, String, ShareRequest),
 }
 
 fn invalid(error: impl std::fmt::Display) -> BrokerError {
@@ -92,6 +99,17 @@ impl Broker {
                 encode(&self.delete_if_exists(&TopicName::parse(&name).map_err(invalid)?).await?)
             }
             PeerCall::Enlist(enlistment) => encode(&self.enlist_here(&enlistment).await),
+            PeerCall::Bounds(name) => {
+                let log = self.partition(&TopicName::parse(&name).map_err(invalid)?).await?.log;
+                encode(&(log.first_index(), log.end().index))
+            }
+            PeerCall::GroupOffsets(name, id) => {
+                encode(&self.group_offsets(&TopicName::parse(&name).map_err(invalid)?, id).await?)
+            }
+            PeerCall::Share(name, subscription, request) => {
+                let partition = self.partition(&TopicName::parse(&name).map_err(invalid)?).await?;
+                encode(&Box::pin(partition.share_request(&subscription, request)).await)
+            }
         }
     }
 }

@@ -146,7 +146,7 @@ type Begin<'a> = dyn Fn(&mut Group, Ticket) -> Result<(), ErrorCode> + Sync + 'a
 /// A group at its coordinator, whether it exists or not.
 pub struct GroupHandle {
     pub(super) coordinator: Arc<Coordinator>,
-    pub(super) name: String,
+    pub name: String,
 }
 
 /// A request that waits. Dropping it tells the group.

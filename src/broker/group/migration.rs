@@ -11,6 +11,9 @@ use super::record::{Interest, Kind, Member, Phase, Slot};
 use super::state::{Answer, Group, Wait};
 use crate::kafka_protocol::ErrorCode;
 
+/// Assignors whose members can do without the data in their assignments, where librdkafka sends some.
+const USUAL_ASSIGNORS: [&str; 4] = ["range", "roundrobin", "sticky", "cooperative-sticky"];
+
 /// The partitions that a classic member keeps while it joins.
 pub(super) struct Owned {
     /// Those in its topics, sorted.
@@ -44,7 +47,8 @@ impl Group {
     pub(super) fn upgrade(&mut self) -> Result<(), ErrorCode> {
         let is_consumer = |member: &Member| {
             self.header.protocol_type == CONSUMER
-                && embedded::is_plain_assignment(&member.assignment)
+                && (USUAL_ASSIGNORS.contains(&self.header.protocol.as_str())
+                    || embedded::is_plain_assignment(&member.assignment))
         };
         if !self.members().values().all(is_consumer) {
             return Err(ErrorCode::GROUP_ID_NOT_FOUND);

@@ -68,15 +68,19 @@ impl Member {
 }
 
 impl Group {
-    /// Returns what a member wants if its topics should be looked up for its next heartbeat, or `is_forced`.
-    pub fn stale_interest(&mut self, id: &str, is_forced: bool) -> Option<Interest> {
+    pub fn interest(&self, id: &str) -> Option<Interest> {
+        self.members().get(id).map(|member| member.interest.clone())
+    }
+
+    /// Returns what a member wants if its topics should be looked up for its next heartbeat.
+    pub fn stale_interest(&mut self, id: &str) -> Option<Interest> {
         let (now, assigns) = (self.at.now, self.kind() != Kind::Classic);
         let session = self.sessions.get_mut(id).filter(|_| assigns)?;
-        if !is_forced && session.resolved_at.is_some_and(|at| now.since(at) < RESOLVE_INTERVAL) {
+        if session.resolved_at.is_some_and(|at| now.since(at) < RESOLVE_INTERVAL) {
             return None;
         }
         session.resolved_at = Some(now);
-        self.members().get(id).map(|member| member.interest.clone())
+        self.interest(id)
     }
 
     /// Adds, keeps or removes a member, and brings it closer to its target.

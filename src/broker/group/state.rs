@@ -14,7 +14,7 @@ use crate::kafka_protocol::ErrorCode;
 use crate::kafka_protocol::messages::{join_group, sync_group};
 
 /// Members of a group, and its memory. At a limit, whatever would add to it is refused.
-pub(super) const MEMBERS_MAX: usize = 2_000;
+pub const MEMBERS_MAX: usize = 2_000;
 const BYTES_MAX: usize = 32 << 20;
 /// The memory of a group, a member and an offset besides their encoded size, roughly.
 const GROUP_BYTES: usize = 4 << 10;

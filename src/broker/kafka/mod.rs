@@ -6,6 +6,7 @@ mod batch_rules;
 pub mod config_table;
 mod configs;
 mod from_pulsar;
+mod group_configs;
 mod partition;
 pub(in crate::broker) mod sequences;
 pub(in crate::broker) mod to_pulsar;
@@ -13,5 +14,6 @@ mod topics;
 
 pub use batch_rules::BatchRules;
 pub use configs::{ConfigValues, ShownConfig, TopicConfigs};
+pub use group_configs::GroupConfigs;
 pub use partition::{Fetched, Partition, TimedOffset};
 pub use topics::KafkaTopic;

@@ -5,7 +5,7 @@ use super::numbered::NumberedLog;
 use super::read::{self, StoredEntry};
 use super::shared::Shared;
 use super::trim;
-use crate::broker::cursor::Cursor;
+use crate::broker::cursor::{Cursor, EntryState};
 use crate::domain::{EntryId, Position, WallTime};
 
 /// Entries looked at to find one by its place in a topic with transactions.
@@ -97,6 +97,27 @@ impl NumberedLog {
             Some(position) => self.entry(position).await,
             None => Ok(None),
         }
+    }
+
+    /// Returns the index of the first message that a stored subscription has not acknowledged; `None` if
+    /// there is no such subscription.
+    pub async fn first_unacknowledged(
+        &self,
+        subscription: &str,
+    ) -> Result<Option<u64>, ManagedLedgerError> {
+        let Ok(cursor) = self.stored_subscription(subscription) else { return Ok(None) };
+        let (last, end) = (cursor.mark_delete(), self.end().index);
+        let next = Position::new(last.ledger, last.entry.next());
+        let Some(entry) = read::read(&self.shared, next, 1, 1).await?.pop() else {
+            return Ok(Some(end));
+        };
+        let mut first = entry.first_index;
+        if let EntryState::Partly(words) = cursor.entry_state(entry.position)
+            && let Some(at) = words.iter().position(|word| *word != 0)
+        {
+            first += at as u64 * 64 + u64::from(words[at].trailing_zeros());
+        }
+        Ok(Some(first))
     }
 
     /// Returns the last of the oldest unacknowledged entries of a stored subscription that the broker

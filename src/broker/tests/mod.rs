@@ -9,6 +9,7 @@ mod bundle_logs;
 mod compaction;
 mod deduplication;
 mod delays;
+mod groups;
 mod lifecycle;
 mod policies;
 mod publishing;

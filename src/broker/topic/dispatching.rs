@@ -15,7 +15,7 @@ use super::throttle::Allowance;
 use crate::broker::cursor::EntryState;
 use crate::broker::dispatch::{Assigned, ConsumerKey, Effect, EntryInfo, Event, Part, ReadId};
 use crate::broker::managed_ledger::{ManagedLedgerError, StoredEntry};
-use crate::broker::messages::{AckRequest, AckTarget, AckType, Delivery};
+use crate::broker::messages::{AckRequest, AckTarget, AckType, Delivery, Outline};
 use crate::broker::subscription::Subscription;
 use crate::domain::{Instant, WallTime};
 use crate::reached;
@@ -337,6 +337,7 @@ fn deliver(
     let Some(consumer) = subscription.consumers.get_mut(&key) else { return (true, 0, 0) };
     let (mut messages, mut bytes, mut redelivered) = (0_u64, 0_u64, 0_u64);
     let mut deliveries = Vec::with_capacity(entries.len());
+    let mut outlines = consumer.sink.wants_outlines().then(Vec::new);
     for assigned in entries {
         let Some(entry) = content.entries.get(assigned.index) else { continue };
         messages += u64::from(entry.message_count);
@@ -348,6 +349,12 @@ fn deliver(
         if let Some(compacted) = subscription.compacted.as_mut().filter(|_| subscription.durable) {
             compacted.order.delivered(entry.position, ack_set.as_ref());
         }
+        if let Some(outlines) = &mut outlines {
+            let StoredEntry { position, attributes, .. } = *entry;
+            let (indexes, bytes) = (entry.first_index..entry.end_index(), entry.client_bytes.len());
+            outlines.push(Outline { position, indexes, ack_set, attributes, bytes });
+            continue;
+        }
         deliveries.push(Delivery {
             position: entry.position,
             redelivery_count: assigned.redelivery_count,
@@ -357,14 +364,17 @@ fn deliver(
             client_bytes: entry.pulsar_bytes(),
         });
     }
-    consumer.entries += deliveries.len() as u64;
+    consumer.entries += outlines.as_ref().map_or(deliveries.len(), Vec::len) as u64;
     consumer.outward.add(messages, bytes, now);
     consumer.seen.consumed = wall;
     if redelivered > 0 {
         consumer.redelivered.add(redelivered, 0, now);
         subscription.redelivered.add(redelivered, 0, now);
     }
-    consumer.sink.deliver(deliveries);
+    match outlines {
+        Some(outlines) => consumer.sink.outline(outlines),
+        None => consumer.sink.deliver(deliveries),
+    }
     let has_room = consumer.sink.has_room();
     subscription.note_delivered(messages, bytes, now, wall);
     (has_room, messages, bytes)

@@ -23,8 +23,10 @@ pub(super) enum TopicsCommand {
     Lookup(TopicArgument),
     /// Close a topic; it is opened again when a client looks it up
     Unload(TopicArgument),
-    /// Print rates, storage size and subscriptions of a topic
+    /// Print rates, storage size, subscriptions and Kafka groups of a topic
     Stats(TopicArgument),
+    /// List the Kafka groups with offsets in a topic, and their lags
+    KafkaGroups(TopicArgument),
     #[command(flatten)]
     Other(Request<topic_nouns::Topics>),
     #[command(flatten)]
@@ -83,7 +85,16 @@ pub(super) async fn perform(
         TopicsCommand::Stats(topic) => {
             let path = format!("/admin/v2/{}/stats", topic.path()?);
             let answer = connection.send(Method::GET, &path).await?;
-            Ok(print_answer(format, &answer, || statistics(&answer)))
+            // Older brokers do not know groups, and their coordinators may be away.
+            let path = format!("/admin/v2/{}/kafka-groups", topic.path()?);
+            let found = connection.send(Method::GET, &path).await.unwrap_or_default();
+            let more = groups(&found).map(|table| format!("\n\n{table}")).unwrap_or_default();
+            Ok(print_answer(format, &answer, || statistics(&answer) + &more))
+        }
+        TopicsCommand::KafkaGroups(topic) => {
+            let path = format!("/admin/v2/{}/kafka-groups", topic.path()?);
+            let answer = connection.send(Method::GET, &path).await?;
+            Ok(print_answer(format, &answer, || groups(&answer).unwrap_or("none".to_owned())))
         }
     }
 }
@@ -102,6 +113,13 @@ fn lines(answer: &Value, nothing: &str) -> String {
     let texts: Vec<&str> =
         answer.as_array().into_iter().flatten().filter_map(Value::as_str).collect();
     if texts.is_empty() { nothing.to_owned() } else { texts.join("\n") }
+}
+
+fn groups(answer: &Value) -> Option<String> {
+    let columns = ["group", "type", "state", "members", "lag"];
+    let rows = answer.as_array()?.iter().map(|group| columns.map(|name| field(group, name)).into());
+    let rows: Vec<Vec<String>> = rows.collect();
+    (!rows.is_empty()).then(|| table(&columns, &rows))
 }
 
 fn statistics(answer: &Value) -> String {

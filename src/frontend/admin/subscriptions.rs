@@ -18,6 +18,7 @@ use super::paths::{Query, SubscriptionPath, TopicPath};
 use super::refusal::Refusal;
 use super::table::{DELETE, GET, POST, PUT, Table};
 use crate::access::Right;
+use crate::broker::group::GroupLag;
 use crate::broker::{InitialPosition, SeekTarget, SkipTo, Topic};
 use crate::domain::{EntryId, LedgerId, Position, TopicName, WallTime};
 
@@ -29,6 +30,7 @@ pub(super) fn routes() -> Table {
     let below = |rest: &str| format!("{ONE}/{rest}");
     Table::default()
         .add(GET, &format!("{TOPIC}/subscriptions"), "Lists the subscriptions", list)
+        .add(GET, &format!("{TOPIC}/kafka-groups"), "Lists Kafka's groups with their lags", groups)
         .add(PUT, ONE, "Creates a subscription, by default after the last message", create)
         .body(MESSAGE)
         .add(DELETE, ONE, "Deletes a subscription", remove)
@@ -411,6 +413,13 @@ async fn expire_all(
     })
     .await?;
     Ok(StatusCode::NO_CONTENT)
+}
+
+async fn groups(
+    State(state): State<Arc<AdminState>>,
+    TopicPath(name): TopicPath,
+) -> Result<Json<Vec<GroupLag>>, Refusal> {
+    Ok(Json(Box::pin(state.broker()?.group_lags(&name)).await?))
 }
 
 /// The explanation of one partition.

@@ -9,11 +9,13 @@ use tokio::sync::OnceCell;
 use super::config::KafkaConfig;
 use super::fetch_session::{FetchSession, PartitionKey};
 use super::refusal::{Node, Refusal};
+use super::share_session::ShareSession;
 use crate::access::{Credentials, Principal};
-use crate::broker::kafka::Partition;
+use crate::broker::kafka::{KafkaTopic, Partition};
+use crate::broker::share::ShareQueues;
 use crate::broker::{Broker, BrokerAddresses, BrokerError, ConnectionInfo};
 use crate::connection::OpenConnection;
-use crate::domain::{Domain, NamespaceName, TopicName};
+use crate::domain::{Domain, Instant, NamespaceName, TopicName};
 use crate::kafka_protocol::{ErrorCode, RequestHeader, Uuid};
 use crate::runtime::{Accepted, Mutex, PeerCertificate, Runtime, Watched, is_loopback};
 
@@ -31,6 +33,9 @@ pub(super) struct Shared {
     pub(super) namespace: NamespaceName,
     /// The names of topics that had an id when they were last seen.
     pub(super) names: Mutex<BTreeMap<Uuid, TopicName>>,
+    /// The topics of that namespace for the patterns of groups, with the time before they were listed.
+    pub(super) listed: tokio::sync::Mutex<Option<(Instant, Vec<KafkaTopic>)>>,
+    pub(super) queues: ShareQueues,
     cluster_id: OnceCell<String>,
 }
 
@@ -39,8 +44,8 @@ impl Shared {
         // It has been checked before.
         let namespace = NamespaceName::parse(&config.namespace);
         let namespace = namespace.unwrap_or_else(|_| NamespaceName::public_default());
-        let (names, cluster_id) = Default::default();
-        Self { runtime, broker, config, namespace, names, cluster_id }
+        let (names, listed, queues, cluster_id) = Default::default();
+        Self { runtime, broker, config, namespace, names, listed, queues, cluster_id }
     }
 
     pub(super) async fn cluster_id(&self) -> Result<String, BrokerError> {
@@ -98,6 +103,7 @@ pub(super) struct Connection {
     /// Partitions that the client has used, each valid as long as its topic stays loaded.
     pub(super) partitions: Mutex<BTreeMap<PartitionKey, Partition>>,
     pub(super) fetch_session: Mutex<FetchSession>,
+    pub(super) share_session: Mutex<ShareSession>,
     /// The groups in which the client is a member, with the interval of heartbeats that it was told.
     pub(super) groups: Mutex<BTreeMap<String, i32>>,
     /// Set by the first request after negotiation and login.
@@ -132,6 +138,7 @@ impl Connection {
             attention: Watched::default(),
             partitions: Mutex::default(),
             fetch_session: Mutex::default(),
+            share_session: Mutex::default(),
             groups: Mutex::default(),
             is_used: OnceLock::new(),
             hung_up: OnceLock::new(),

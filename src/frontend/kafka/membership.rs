@@ -24,7 +24,8 @@ const GROUPS_MAX: usize = 16;
 /// Topics that a member names, and the memory of its compiled pattern. More is refused.
 const NAMES_MAX: usize = 10_000;
 const PATTERN_BYTES_MAX: usize = 256 << 10;
-const SESSION_MILLIS: u32 = 45_000;
+/// The time for which members share one list of topics, and for which a heartbeat waits for metadata.
+const LIST_AGE: Duration = Duration::from_secs(2);
 const LOOKUP_LIMIT: Duration = Duration::from_secs(5);
 /// The intervals of heartbeats that the coordinator chooses, in milliseconds.
 const SHORT_INTERVAL: i32 = 150;
@@ -121,8 +122,13 @@ impl Call {
         format!("{name:.200}-{:016x}{:016x}", random.next(), random.next())
     }
 
-    /// Looks up the topics that a member wants, with its own rights.
-    pub(super) async fn resolve(&self, mut interest: Interest) -> Result<Interest, ErrorCode> {
+    /// Looks up the topics that a member wants, with its own rights. A list of this `age` is good enough
+    /// for its pattern.
+    pub(super) async fn resolve(
+        &self,
+        interest: Interest,
+        age: Duration,
+    ) -> Result<Interest, ErrorCode> {
         if interest.names.len() > NAMES_MAX {
             return Err(ErrorCode::INVALID_REQUEST);
         }
@@ -135,14 +141,21 @@ impl Call {
             let mut pattern = RegexBuilder::new(&format!("^(?:{})$", interest.pattern));
             let pattern = pattern.size_limit(PATTERN_BYTES_MAX).build();
             let pattern = pattern.map_err(|_| ErrorCode::INVALID_REGULAR_EXPRESSION)?;
-            let all = Box::pin(lookups.all()).await;
-            for topic in all.map_err(|_| ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)? {
-                if pattern.is_match(topic.name.local()) {
-                    add(topic.name.local().to_owned(), topic);
+            let (asked_at, mut listed) = (self.runtime.clock.now(), self.listed.lock().await);
+            if listed.as_ref().is_none_or(|(at, _)| *at + age <= asked_at) {
+                let now = self.runtime.clock.now();
+                let all = Box::pin(self.broker.kafka_topics(&self.namespace)).await;
+                *listed = Some((now, all.map_err(|_| ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)?));
+            }
+            for topic in listed.iter().flat_map(|(_, all)| all) {
+                let name = &topic.name;
+                if pattern.is_match(name.local())
+                    && self.permits(Operation::Describe, Object::Topic(name))
+                {
+                    add(name.local().to_owned(), topic.clone());
                 }
             }
         }
-        interest.names.sort();
         for name in &interest.names {
             match lookups.group_topic(&TopicKey::named(name)).await {
                 Ok(topic) => add(name.clone(), topic),
@@ -155,8 +168,9 @@ impl Call {
 
     /// Looks up the topics of a member again if that is due. They stay as they are if that takes long.
     pub(super) async fn refresh(&self, group: &GroupHandle, member: &str) -> Option<Interest> {
-        let stale = group.peek(|group| group.stale_interest(member, false))?;
-        self.runtime.clock.timeout(LOOKUP_LIMIT, Box::pin(self.resolve(stale))).await.ok()?.ok()
+        let stale = group.peek(|group| group.stale_interest(member))?;
+        let resolving = Box::pin(self.resolve(stale, LIST_AGE));
+        self.runtime.clock.timeout(LOOKUP_LIMIT, resolving).await.ok()?.ok()
     }
 
     /// Holds a heartbeat for a while. Fails if the connection ends.
@@ -193,13 +207,20 @@ impl Call {
             return Err(ErrorCode::INVALID_REQUEST);
         }
         let group = self.own_group(name).await?;
-        if subscribes && sender.epoch >= 0 {
-            let known = group.peek(|group| group.stale_interest(sender.member, true));
-            let known = known.filter(|_| sender.epoch > 0).unwrap_or_default();
-            let (names, pattern) = (names.unwrap_or(known.names), pattern.unwrap_or(known.pattern));
-            let wanted = Interest { names, pattern, topics: Vec::new() };
-            beat.interest = Some(Box::pin(self.resolve(wanted)).await?);
-            beat.session_millis = Some(SESSION_MILLIS);
+        let wanted = (subscribes && sender.epoch >= 0).then(|| {
+            let known = group.peek(|group| group.interest(sender.member));
+            let known = known.filter(|_| sender.epoch > 0);
+            let Interest { names: old_names, pattern: old, topics } =
+                known.clone().unwrap_or_default();
+            let (mut names, pattern) = (names.unwrap_or(old_names), pattern.unwrap_or(old));
+            names.sort();
+            Some(Interest { names, pattern, topics }).filter(|new| Some(new) != known.as_ref())
+        });
+        if let Some(wanted) = wanted.flatten() {
+            beat.interest = Some(Box::pin(self.resolve(wanted, Duration::ZERO)).await?);
+            let configs = self.broker.group_configs(name).await;
+            let configs = configs.map_err(|_| ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)?;
+            beat.session_millis = Some(configs.session_millis(beat.is_share));
         } else if sender.epoch > 0 {
             beat.interest = self.refresh(&group, sender.member).await;
         }

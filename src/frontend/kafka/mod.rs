@@ -12,6 +12,8 @@ mod partition_writer;
 mod refusal;
 mod rights;
 mod serve;
+mod share_session;
+mod sharing;
 
 pub use config::KafkaConfig;
 pub use listener::KafkaFrontend;

@@ -5,7 +5,8 @@ use crate::kafka_protocol::ErrorCode;
 use crate::kafka_protocol::messages::api_versions::*;
 
 /// Features with their levels, by which clients choose between versions of a protocol.
-const FEATURES: &[(&str, i16)] = &[("group.version", 1), ("transaction.version", 2)];
+const FEATURES: &[(&str, i16)] =
+    &[("group.version", 1), ("share.version", 1), ("transaction.version", 2)];
 /// Characters of a client's name and version that are kept for statistics.
 const SHOWN_MAX: usize = 100;
 

@@ -17,5 +17,12 @@ pub(super) async fn handle(call: &Call, request: Request) -> Response {
 
 async fn delete(call: &Call, name: &str) -> Result<(), ErrorCode> {
     let group = call.group(Operation::Delete, name).await?;
+    let shared = group.decide(|group| group.check_empty().map(|()| group.shared_topics().to_vec()));
+    for topic in shared.await? {
+        match Box::pin(call.unshare(&group, &topic)).await {
+            Ok(_) | Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {}
+            Err(code) => return Err(code),
+        }
+    }
     group.prove(|group| group.delete()).await
 }

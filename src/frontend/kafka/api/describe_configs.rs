@@ -1,4 +1,4 @@
-//! DescribeConfigs: all configs of topics, and those of a broker that tools look for.
+//! DescribeConfigs: all configs of topics and groups, and those of a broker that tools look for.
 
 use std::collections::BTreeSet;
 
@@ -17,10 +17,12 @@ use crate::kafka_protocol::messages::describe_configs::*;
 pub(super) const TOPIC: i8 = 2;
 pub(super) const BROKER: i8 = 4;
 const BROKER_LOGGER: i8 = 8;
+pub(super) const GROUP: i8 = 32;
 /// Sources of values.
 const SET_ON_TOPIC: i8 = 1;
 const SET_AT_START: i8 = 4;
 const DEFAULT: i8 = 5;
+const SET_ON_GROUP: i8 = 8;
 /// Resources of one request; further ones are refused. The answer about each takes some kilobytes.
 const RESOURCES_MAX: usize = 10_000;
 
@@ -69,6 +71,10 @@ async fn describe(call: &Call, kind: i8, name: &str) -> Result<Vec<Described>, R
                 .await?;
             Ok(of_topic(&call.broker.topic_configs(&topic.name).await?))
         }
+        GROUP => {
+            call.check(Operation::DescribeConfigs, Object::Group(name))?;
+            Ok(of_table(call.broker.group_configs(name).await?.shown(), SET_ON_GROUP))
+        }
         BROKER | BROKER_LOGGER => {
             call.check(Operation::DescribeConfigs, Object::Cluster)?;
             // Without a name, the request is for what was changed while the cluster ran.
@@ -93,6 +99,10 @@ fn described(name: &str, values: &[(Option<String>, i8)]) -> Described {
 }
 
 pub(super) fn of_topic(configs: &TopicConfigs) -> Vec<Described> {
+    of_table(configs.shown(), SET_ON_TOPIC)
+}
+
+fn of_table(configs: Vec<ShownConfig>, source: i8) -> Vec<Described> {
     let describe = |ShownConfig { config, own, default }| Described {
         config_type: match config.kind {
             Kind::Boolean | Kind::Never => 1,
@@ -103,9 +113,9 @@ pub(super) fn of_topic(configs: &TopicConfigs) -> Vec<Described> {
             Kind::List(_) => 7,
         },
         documentation: Some(config.effect.to_owned()),
-        ..described(config.name, &[(own, SET_ON_TOPIC), (Some(default), DEFAULT)])
+        ..described(config.name, &[(own, source), (Some(default), DEFAULT)])
     };
-    configs.shown().into_iter().map(describe).collect()
+    configs.into_iter().map(describe).collect()
 }
 
 async fn of_broker(call: &Call) -> Result<Vec<Described>, Refusal> {

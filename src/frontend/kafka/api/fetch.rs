@@ -20,7 +20,7 @@ use crate::kafka_protocol::{Compression, ErrorCode};
 /// The records of one response, whatever the client allows. Its first batch is sent even if it is larger.
 const RESPONSE_BYTES_MAX: usize = 8 << 20;
 /// The longest wait for records. Rights are checked again with the next request.
-const WAIT_MAX: Duration = Duration::from_secs(30);
+pub(super) const WAIT_MAX: Duration = Duration::from_secs(30);
 const ZSTD_FROM: i16 = 10;
 
 /// The progress of one partition.
@@ -92,13 +92,13 @@ pub(super) async fn handle(call: &Call, request: Request) -> Response {
     response
 }
 
-fn size(bytes: i32) -> usize {
+pub(super) fn size(bytes: i32) -> usize {
     usize::try_from(bytes).unwrap_or(0).min(RESPONSE_BYTES_MAX)
 }
 
 /// Returns the size of the next response. It shrinks while clients are slow to read theirs, long before the
 /// node's budget would close their connections.
-fn affordable(call: &Call) -> usize {
+pub(super) fn affordable(call: &Call) -> usize {
     let free = (RECEIVE_BYTES_MAX / 4).saturating_sub(call.config.budget.held());
     (free / 8).max(UNCHARGED_BYTES_MAX / 2)
 }

@@ -1,9 +1,9 @@
 //! IncrementalAlterConfigs: makes all changes to a resource, or none.
 
-use super::describe_configs::TOPIC;
+use super::describe_configs::{GROUP, TOPIC};
 use crate::access::Operation;
 use crate::broker::kafka::config_table::{Config, Kind, words};
-use crate::broker::kafka::{ConfigValues, TopicConfigs};
+use crate::broker::kafka::{ConfigValues, GroupConfigs, TopicConfigs};
 use crate::frontend::kafka::connection::Call;
 use crate::frontend::kafka::fetch_session::TopicKey;
 use crate::frontend::kafka::lookups::Lookups;
@@ -61,6 +61,17 @@ pub(super) async fn alter(
             }
             Ok(())
         }
+        GROUP => {
+            call.check(Operation::AlterConfigs, Object::Group(name))?;
+            let set = set_on_group(changes);
+            let set = set.map_err(|reason| Refusal::new(ErrorCode::INVALID_CONFIG, reason))?;
+            let keeps =
+                |name: &str| !manner.replaces_all && changes.iter().all(|it| it.name != name);
+            if !manner.only_validates {
+                call.broker.configure_group(name, set, &keeps).await?;
+            }
+            Ok(())
+        }
         _ => {
             call.check(Operation::AlterConfigs, Object::Cluster)?;
             let reason =
@@ -68,6 +79,19 @@ pub(super) async fn alter(
             Err(Refusal::new(ErrorCode::INVALID_REQUEST, reason))
         }
     }
+}
+
+fn set_on_group(changes: &[AlterableConfig]) -> Result<ConfigValues, String> {
+    let mut values = ConfigValues::new();
+    for AlterableConfig { name, config_operation, value } in changes {
+        let config = GroupConfigs::config(name)?;
+        match *config_operation {
+            SET => drop(values.insert(name.clone(), config.check(value.as_deref())?)),
+            DELETE => {}
+            other => return Err(format!("operation {other} is not possible on {name}")),
+        }
+    }
+    Ok(values)
 }
 
 /// Returns the values that a topic sets after the changes.

@@ -1,5 +1,7 @@
 //! JoinGroup: answers when the next generation of a classic group begins.
 
+use std::time::Duration;
+
 use crate::broker::group::{Answer, Interest, Joining, Kind, Subscription};
 use crate::frontend::kafka::connection::Call;
 use crate::kafka_protocol::ErrorCode;
@@ -25,7 +27,8 @@ async fn join(call: &Call, joining: &mut Joining) -> Result<Answer, ErrorCode> {
     if group.peek(|group| group.kind()) == Kind::Consumer
         && let Some(Subscription { topics: names, .. }) = Subscription::of(&joining.request)
     {
-        joining.interest = Some(call.resolve(Interest { names, ..Interest::default() }).await?);
+        let wanted = Interest { names, ..Interest::default() };
+        joining.interest = Some(call.resolve(wanted, Duration::ZERO).await?);
     }
     group.wait(&|group, ticket| group.join(joining, ticket), Box::pin(call.ended())).await
 }

@@ -1,5 +1,6 @@
 //! LeaveGroup: removes members, on their own request or an administrator's.
 
+use crate::broker::group::MEMBERS_MAX;
 use crate::frontend::kafka::connection::Call;
 use crate::kafka_protocol::ErrorCode;
 use crate::kafka_protocol::messages::leave_group::*;
@@ -13,6 +14,9 @@ pub(super) async fn handle(call: &Call, request: Request) -> Response {
 }
 
 async fn leave(call: &Call, request: Request) -> Result<Response, ErrorCode> {
+    if request.members.len() > MEMBERS_MAX {
+        return Err(ErrorCode::INVALID_REQUEST);
+    }
     let group = call.own_group(&request.group_id).await?;
     let leaving = group.prove(|group| {
         if call.version() < BATCHED_FROM {

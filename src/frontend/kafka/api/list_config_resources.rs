@@ -1,6 +1,6 @@
-//! ListConfigResources: the topics and brokers.
+//! ListConfigResources: the topics, the brokers, and the groups that set a config.
 
-use super::describe_configs::{BROKER, TOPIC};
+use super::describe_configs::{BROKER, GROUP, TOPIC};
 use crate::access::Operation;
 use crate::frontend::kafka::connection::Call;
 use crate::frontend::kafka::lookups::Lookups;
@@ -31,6 +31,11 @@ async fn list(call: &Call, types: &[i8]) -> Result<Vec<ConfigResource>, Refusal>
     if wants(BROKER) {
         for node in call.nodes().await? {
             all.push(ConfigResource { resource_name: node.id.to_string(), resource_type: BROKER });
+        }
+    }
+    if wants(GROUP) {
+        for resource_name in call.broker.configured_groups().await? {
+            all.push(ConfigResource { resource_name, resource_type: GROUP });
         }
     }
     Ok(all)

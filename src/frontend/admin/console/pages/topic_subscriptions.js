@@ -1,6 +1,6 @@
-// The subscriptions of one topic.
+// The subscriptions of one topic, and the Kafka groups with offsets in it.
 
-import { put } from "../api.js";
+import { get, put } from "../api.js";
 import { ask, button, choice, field, input } from "../dialog.js";
 import { fill, h } from "../dom.js";
 import { duration, now, number, rate } from "../format.js";
@@ -40,6 +40,17 @@ const columnsOf = (topic) => [
   figure("Out", (row) => row.msgRateOut, rate),
   figure("Consumers", (row) => row.consumers.length),
   { title: "State", cell: (row) => stateOf({ backlog: row.msgBacklog, idleReason: row.idleReason }) },
+];
+
+const word = (title, read) => ({ title, value: read, cell: read });
+
+const GROUP_COLUMNS = [
+  word("Kafka group", (row) => row.group),
+  word("Protocol", (row) => row.type),
+  figure("Lag in offsets", (row) => row.lag),
+  figure("Most in one partition", (row) => Math.max(...row.partitions.map(({ lag }) => lag))),
+  figure("Members", (row) => row.members),
+  word("State", (row) => row.state),
 ];
 
 function create(topic) {
@@ -85,9 +96,14 @@ export function showTopicSubscriptions(visit, place, topic) {
       h("span", { class: "far" }),
       button("Create subscription", () => create(topic)),
     );
-  fill(place, tools, table.element);
+  const groups = new Table({ label: "Kafka groups", columns: GROUP_COLUMNS, sort: "Kafka group" });
+  groups.element.hidden = true;
+  groups.element.classList.add("below");
+  fill(place, tools, table.element, groups.element);
   visit.every(async () => {
     const { subscriptions } = await topic.stats(LAG_QUERY);
     table.update(Object.entries(subscriptions).map(([name, stats]) => ({ name, ...stats })));
+    groups.update(await get(`${topic.name.path}/kafka-groups`));
+    groups.element.hidden = groups.rows.length === 0;
   });
 }
