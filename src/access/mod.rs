@@ -16,13 +16,14 @@ mod permissions;
 mod principal;
 mod resource;
 mod revocations;
+pub mod scram;
 mod secrets;
 #[cfg(test)]
 mod tests;
 mod token;
 mod token_source;
 
-pub use acl::Operation;
+pub use acl::{Acl, Attempt, Operation};
 pub use cluster_key::{ClusterKey, PURPOSE_TRANSACTIONS};
 pub use config::AccessConfig;
 pub use credentials::{Authorization, Credentials, LoginError};

@@ -10,9 +10,12 @@ use super::policies::PolicyLevel;
 use super::service::Broker;
 use super::tenants;
 use super::transaction::coordinators_topic;
-use crate::access::{ClusterKey, Denied, Gate, Grants, Principal, Resource, Right, decide};
+use crate::access::{
+    Acl, Attempt, ClusterKey, Denied, Gate, Grants, Operation, Principal, Resource, Right, decide,
+};
+use crate::domain::TopicName;
 use crate::metadata::{Expect, Metadata, MetadataError};
-use crate::runtime::Runtime;
+use crate::runtime::{Runtime, ShutdownSignal};
 
 /// The key of the brokers' shared secret.
 const CLUSTER_KEY: &str = "/access/cluster-key";
@@ -48,11 +51,31 @@ impl Broker {
         &self.config.gate
     }
 
-    /// Lets the gate know the other brokers. Without access control it does nothing.
-    pub(super) async fn start_authorization(&self) {
+    /// Lets the gate know the other brokers, and reads the ACLs. Without access control it does nothing.
+    pub(super) async fn start_authorization(&self, stop: ShutdownSignal) {
         if self.gate().is_enabled() {
             self.gate().set_cluster_key(cluster_key(self.runtime(), &self.metadata).await);
+            self.access_records.start(self.runtime(), &self.metadata, "access watch", stop).await;
         }
+    }
+
+    /// Returns whether one of Kafka's ACLs takes a right away. The role must not regain it at another port.
+    fn acl_denies(&self, principal: &Principal, right: Right, topic: &TopicName) -> bool {
+        let operation = match right {
+            Right::Use => Operation::Describe,
+            Right::Produce => Operation::Write,
+            Right::Consume => Operation::Read,
+            _ => return false,
+        };
+        let topic = topic.partitioned();
+        let attempt = Attempt {
+            role: principal.role(),
+            host: "",
+            operation,
+            kind: Acl::TOPIC,
+            name: topic.local(),
+        };
+        self.acl_verdict(Some(topic.namespace()), attempt) == Some(false)
     }
 
     /// Fails if a principal may not perform an operation on a resource.
@@ -72,6 +95,11 @@ impl Broker {
             && coordinators_topic().is_some_and(|topic| topic == name.partitioned())
         {
             return Ok(());
+        }
+        if let Some(topic) =
+            resource.topic().filter(|topic| self.acl_denies(principal, right, topic))
+        {
+            return Err(Denied(format!("an ACL denies this to {principal} ({topic})")));
         }
         let record =
             resource.tenant().and_then(|name| self.tenant_records.get(&tenants::key(name)));

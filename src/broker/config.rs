@@ -9,6 +9,7 @@ use super::policies::PolicyDefaults;
 use crate::access::Gate;
 use crate::domain::Formats;
 use crate::ledger::Quorum;
+use crate::pulsar_protocol::MAX_MESSAGE_SIZE_DEFAULT;
 use crate::settings;
 use crate::settings::{HOUR, MILLISECOND, Refusal, Rule, SECOND, TEN_YEARS};
 
@@ -46,6 +47,9 @@ settings! {
         /// Maximum number of pending publishes of a topic; more are refused.
         #[allowed(1..=10_000_000)]
         pub topic_pending_max: usize = 20_000,
+        /// The size of a message that the front ends accept.
+        #[internal]
+        pub message_bytes_max: usize = MAX_MESSAGE_SIZE_DEFAULT,
         /// Longest name of a subscription, producer or consumer, in bytes.
         #[internal]
         pub name_bytes_max: usize = 1024,

@@ -1,6 +1,7 @@
 //! Topics, cursors and subscriptions, independent of any client protocol. Brokers store no data
 //! themselves: everything a topic needs is in ledgers and metadata, so any broker can take it over.
 
+mod access_record;
 mod authorization;
 mod bundle_log;
 mod compaction;
@@ -43,6 +44,7 @@ mod traffic;
 pub mod transaction;
 mod writer_progress;
 
+pub use access_record::{AccessKey, AccessRecord};
 pub use bundle_log::SharingConfig;
 pub use compaction::{CompactionState, CompactionStats};
 pub use config::{BrokerConfig, OwnershipConfig};

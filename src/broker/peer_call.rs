@@ -87,7 +87,10 @@ impl Broker {
     /// Carries out the request of another broker.
     pub async fn answer_peer(&self, call: &[u8]) -> Result<Bytes, BrokerError> {
         match serde_json::from_slice(call).map_err(invalid)? {
-            PeerCall::Reread(key) => encode(&self.policies.reread(&key).await?),
+            PeerCall::Reread(key) => {
+                self.policies.reread(&key).await?;
+                encode(&self.access_records.reread(&self.metadata, &key).await?)
+            }
             PeerCall::Subscriptions(name) => {
                 let partition = self.partition(&TopicName::parse(&name).map_err(invalid)?).await?;
                 encode(&partition.topic.subscriptions().await?)

@@ -5,8 +5,10 @@ use std::sync::{Arc, OnceLock};
 
 use tokio::sync::Semaphore;
 
+use super::access_record::AccessRecord;
 use super::config::BrokerConfig;
 use super::error::BrokerError;
+use super::followed_records::FollowedRecords;
 use super::group::GroupCoordinators;
 use super::managed_ledger::{self, BrokerContext, Home, TailCache};
 use super::ownership::{BrokerAddresses, BrokerRecord, Bundle, Lookup, Ownership};
@@ -47,6 +49,7 @@ pub struct Broker {
     topic_lists: Arc<TopicLists>,
     pub(super) policies: Arc<PolicyStore>,
     pub(super) tenant_records: Arc<TenantRecords>,
+    pub(super) access_records: Arc<FollowedRecords<AccessRecord>>,
     pub(super) quotas: Arc<Quotas>,
     pub(super) metadata: Metadata,
     latencies: Arc<LatencyRecord>,
@@ -97,6 +100,7 @@ impl Broker {
             partitions: Partitions::new(Arc::clone(&metadata), runtime.random.fork("incarnations")),
             ownership: Ownership::new(runtime, Arc::clone(&metadata), ownership, topics),
             policies,
+            access_records: AccessRecord::followed(),
             tenant_records: tenant_records(Arc::clone(&quotas)),
             quotas,
             metadata,
@@ -115,7 +119,7 @@ impl Broker {
         self.policies.start(self.stop.signal()).await;
         let (runtime, metadata) = (&self.runtime, &self.metadata);
         self.tenant_records.start(runtime, metadata, "tenant watch", self.stop.signal()).await;
-        self.start_authorization().await;
+        self.start_authorization(self.stop.signal()).await;
         self.ownership.join(addresses, connections).await;
         let resolving = self.clone().resolve_transactions(self.stop.signal());
         self.runtime.tasks.spawn("old transactions", resolving);

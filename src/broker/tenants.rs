@@ -9,6 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::access_record::AccessKey;
 use super::error::BrokerError;
 use super::followed_records::FollowedRecords;
 use super::policies::{Policies, PolicyLevel};
@@ -251,7 +252,7 @@ impl Broker {
         self.ownership.namespaces.create(name, bundles).await
     }
 
-    /// Deletes a namespace without topics, and its policies.
+    /// Deletes a namespace without topics, with its policies and ACLs.
     pub async fn delete_namespace(&self, name: &NamespaceName) -> Result<(), BrokerError> {
         let bundles = self.ownership.namespaces.bundle_count(name).await?;
         let in_use = || BrokerError::NotEmpty(format!("Cannot delete non empty namespace {name}"));
@@ -264,6 +265,7 @@ impl Broker {
             self.ownership.namespaces.create(name, Some(bundles)).await?;
             return Err(in_use());
         }
+        self.change_access(AccessKey::Acls(Some(name)), &mut |record| record.acls.clear()).await?;
         self.policies.delete(&PolicyLevel::Namespace(name.clone())).await
     }
 

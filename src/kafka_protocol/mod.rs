@@ -9,6 +9,8 @@ mod frame;
 pub mod messages;
 mod record;
 #[cfg(test)]
+pub(crate) mod sample;
+#[cfg(test)]
 mod tests;
 
 pub use batch::{BATCH_HEADER_BYTES, Batch, BatchError, BatchHeader, ProducerEpoch};

@@ -32,7 +32,9 @@ impl BrokerPart {
         ledgers: LedgerClient,
     ) -> Result<Self, NodeError> {
         let metadata = Arc::clone(&node.metadata);
-        let broker = Broker::new(runtime.clone(), metadata, ledgers.clone(), config.broker.clone());
+        let mut broker_config = config.broker.clone();
+        broker_config.message_bytes_max = config.pulsar_frontend.message_bytes_max;
+        let broker = Broker::new(runtime.clone(), metadata, ledgers.clone(), broker_config);
         let (gate, clock) = (Arc::clone(broker.gate()), runtime.clock.clone());
         let token =
             CredentialSource::new(move || gate.node_token(PURPOSE_TRANSACTIONS, clock.wall()));
@@ -114,6 +116,9 @@ impl BrokerPart {
         };
         let kafka =
             port.map(|port| KafkaFrontend::start(runtime, broker.clone(), kafka_config, port));
+        if let Some(kafka) = &kafka {
+            node.admin.add_metrics(kafka.metrics());
+        }
         Ok(Self { broker, ledgers, pulsar, grpc, kafka })
     }
 

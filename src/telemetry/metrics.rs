@@ -144,6 +144,11 @@ table! {
     CONNECTIONS_CLOSED = gauge("pulsar_connection_closed_total_count", "Client connections closed since start.");
     CONNECTIONS_REFUSED = counter("seawall_pulsar_connections_refused", "Client connections closed at once because too many were open.");
     PROTOCOL_ERRORS = counter("seawall_pulsar_protocol_errors", "Client connections closed because of what the client sent.");
+    KAFKA_CONNECTIONS = gauge("seawall_kafka_connections", "Open connections of Kafka clients.");
+    KAFKA_REFUSED = counter("seawall_kafka_connections_refused", "Connections of Kafka clients closed at once because too many were open.");
+    KAFKA_PROTOCOL_ERRORS = counter("seawall_kafka_protocol_errors", "Connections of Kafka clients closed because of what the client sent.");
+    KAFKA_FAILED_LOGINS = counter("seawall_kafka_failed_logins", "Credentials of Kafka clients that were refused.");
+    KAFKA_REQUESTS = counter("seawall_kafka_requests", "Requests of Kafka clients, by API.");
     HTTP_CONNECTIONS = gauge("seawall_http_connections", "Open HTTP connections.");
     HTTP_REFUSED = counter("seawall_http_connections_refused", "HTTP connections closed at once because too many were open.");
     SPANS_SENT = counter("seawall_trace_spans_sent", "Spans of traced messages that the collector has taken.");

@@ -1,5 +1,7 @@
 //! The keys of the messages in an entry, and entries without some of their messages.
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use bytes::{Bytes, BytesMut};
 use prost::Message;
 
@@ -18,7 +20,7 @@ const DIVIDED_MAX: u32 = 100_000;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Keyed {
     /// Messages without a key are removed.
-    pub(super) key: Option<String>,
+    pub(super) key: Option<Vec<u8>>,
     /// True for an empty message, which deletes the key.
     pub(super) deletes: bool,
 }
@@ -29,7 +31,7 @@ pub(super) enum Contents {
     /// A single message. An encrypted batch counts as one.
     Message(Keyed),
     /// A part of a message that is longer than one entry.
-    Chunk { key: Option<String>, uuid: String, is_last: bool },
+    Chunk { key: Option<Vec<u8>>, uuid: String, is_last: bool },
     /// The messages of a batch in order. `None` was removed by an earlier compaction.
     Batch(Vec<Option<Keyed>>),
     /// Not understood; kept as it is.
@@ -37,6 +39,18 @@ pub(super) enum Contents {
 }
 
 impl Contents {
+    /// Lets messages that delete their keys count as values. Returns whether there is one.
+    pub(super) fn keep_tombstones(&mut self) -> bool {
+        let mut has_any = false;
+        let mut keep = |keyed: &mut Keyed| has_any |= std::mem::take(&mut keyed.deletes);
+        match self {
+            Self::Message(keyed) => keep(keyed),
+            Self::Batch(messages) => messages.iter_mut().flatten().for_each(keep),
+            Self::Chunk { .. } | Self::Unreadable => {}
+        }
+        has_any
+    }
+
     /// Counts the messages that no earlier compaction removed.
     pub(super) fn count(&self) -> u64 {
         match self {
@@ -73,8 +87,12 @@ impl Parts {
     }
 }
 
-/// Reads the keys of an entry as a client sent it.
-pub(super) fn contents(entry: &Bytes) -> Contents {
+/// Reads the keys of an entry as a client sent it. `decodes` undoes base64, so that keys equal Kafka's.
+pub(super) fn contents(entry: &Bytes, decodes: bool) -> Contents {
+    let key_of = |text: Option<String>, is_base64: Option<bool>| {
+        let encoded = text.as_ref().filter(|_| decodes && is_base64 == Some(true));
+        encoded.and_then(|text| STANDARD.decode(text).ok()).or(text.map(String::into_bytes))
+    };
     let Some(parts) = Parts::of(entry) else { return Contents::Unreadable };
     let metadata = &parts.metadata;
     if let Some(count) =
@@ -84,12 +102,13 @@ pub(super) fn contents(entry: &Bytes) -> Contents {
             let (single, _) = message?;
             let deletes = single.payload_size <= 0 || single.null_value();
             let is_left = !single.compacted_out();
-            Ok(is_left.then_some(Keyed { key: single.partition_key, deletes }))
+            let key = key_of(single.partition_key, single.partition_key_b64_encoded);
+            Ok(is_left.then_some(Keyed { key, deletes }))
         };
         let messages = parts.messages(count).and_then(|batch| batch.map(keyed).collect());
         return messages.map_or(Contents::Unreadable, Contents::Batch);
     }
-    let key = metadata.partition_key.clone();
+    let key = key_of(metadata.partition_key.clone(), metadata.partition_key_b64_encoded);
     let chunks = metadata.num_chunks_from_msg();
     if chunks > 1 {
         let is_last = metadata.chunk_id() == chunks - 1;
@@ -153,12 +172,12 @@ mod tests {
     }
 
     fn keyed(key: &str, deletes: bool) -> Keyed {
-        Keyed { key: (!key.is_empty()).then(|| key.to_owned()), deletes }
+        Keyed { key: (!key.is_empty()).then(|| key.into()), deletes }
     }
 
     #[test]
     fn an_empty_message_deletes_its_key() {
-        let one = |entry| match contents(&entry) {
+        let one = |entry| match contents(&entry, false) {
             Contents::Message(keyed) => keyed,
             other => panic!("{other:?}"),
         };
@@ -166,7 +185,7 @@ mod tests {
         assert_eq!(one(message(Some("a"), Some(""))), keyed("a", true));
         assert_eq!(one(message(Some("a"), None)), keyed("a", true));
         assert_eq!(one(message(None, Some("1"))), keyed("", false));
-        assert_eq!(contents(&Bytes::from_static(b"7")), Contents::Unreadable);
+        assert_eq!(contents(&Bytes::from_static(b"7"), false), Contents::Unreadable);
     }
 
     #[test]
@@ -174,10 +193,10 @@ mod tests {
         for compression in [CompressionType::None, CompressionType::Lz4, CompressionType::Zstd] {
             let whole = batch(compression, &[("a", "1"), ("b", ""), ("", "3"), ("c", "4")]);
             let all = [keyed("a", false), keyed("b", true), keyed("", false), keyed("c", false)];
-            assert_eq!(contents(&whole), Contents::Batch(all.map(Some).to_vec()));
+            assert_eq!(contents(&whole, false), Contents::Batch(all.map(Some).to_vec()));
             let part = without_others(&whole, &[false, false, false, true]).unwrap();
             let expected = vec![None, None, None, Some(keyed("c", false))];
-            assert_eq!(contents(&part), Contents::Batch(expected));
+            assert_eq!(contents(&part, false), Contents::Batch(expected));
             let messages = Parts::of(&part).unwrap().messages(4).unwrap();
             let messages: Vec<_> = messages.map(Result::unwrap).collect();
             assert_eq!(&messages[3].1[..], b"4");
@@ -193,9 +212,9 @@ mod tests {
             ..Default::default()
         };
         let entry = encode_entry(&metadata, b"secret");
-        assert_eq!(contents(&entry), Contents::Message(keyed("a", false)));
+        assert_eq!(contents(&entry, false), Contents::Message(keyed("a", false)));
         metadata.encryption_keys.clear();
         let entry = encode_entry(&metadata, b"no batch");
-        assert_eq!(contents(&entry), Contents::Unreadable);
+        assert_eq!(contents(&entry, false), Contents::Unreadable);
     }
 }

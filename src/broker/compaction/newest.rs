@@ -33,7 +33,7 @@ pub(super) struct TooManyKeys(usize);
 /// The newest message of each key. Entries must be noted in the order of the log.
 #[derive(Debug)]
 pub(super) struct NewestMessages {
-    keys: BTreeMap<Box<str>, Newest>,
+    keys: BTreeMap<Box<[u8]>, Newest>,
     /// Ids of messages whose last chunk was not seen. Their chunks are kept.
     unfinished: BTreeSet<Box<str>>,
     bytes: usize,
@@ -80,12 +80,12 @@ impl NewestMessages {
         let Some(key) = &keyed.key else { return };
         if !keyed.deletes {
             self.put(key, Newest::Message(at, index));
-        } else if self.keys.remove(key.as_str()).is_some() {
+        } else if self.keys.remove(key.as_slice()).is_some() {
             self.bytes -= key.len() + KEY_BYTES;
         }
     }
 
-    fn put(&mut self, key: &str, newest: Newest) {
+    fn put(&mut self, key: &[u8], newest: Newest) {
         match self.keys.get_mut(key) {
             Some(known) => *known = newest,
             None => {
@@ -97,7 +97,7 @@ impl NewestMessages {
 
     /// Returns the part to keep of an entry that was noted.
     pub(super) fn verdict(&self, at: Position, contents: &Contents) -> Verdict {
-        let newest = |key: &Option<String>| self.keys.get(key.as_deref()?);
+        let newest = |key: &Option<Vec<u8>>| self.keys.get(key.as_deref()?);
         let is_kept =
             |keyed: &Keyed, index| newest(&keyed.key) == Some(&Newest::Message(at, index));
         let is_whole = match contents {
@@ -135,7 +135,7 @@ mod tests {
     }
 
     fn keyed(key: &str, deletes: bool) -> Keyed {
-        Keyed { key: (!key.is_empty()).then(|| key.to_owned()), deletes }
+        Keyed { key: (!key.is_empty()).then(|| key.into()), deletes }
     }
 
     fn verdicts(log: &[Contents]) -> Vec<Verdict> {
@@ -176,7 +176,7 @@ mod tests {
     fn the_chunks_of_a_message_stay_together() {
         use Verdict::{Nothing, Whole};
         let chunk = |uuid: &str, is_last| Contents::Chunk {
-            key: Some("a".to_owned()),
+            key: Some("a".into()),
             uuid: uuid.to_owned(),
             is_last,
         };

@@ -25,7 +25,11 @@ impl Broker {
         let level = PolicyLevel::Namespace(namespace.clone());
         let mut own = Policies::default();
         own.kafka.get_or_insert_default().is_native = true;
-        Ok(TopicConfigs::new(own, self.policies.read_in_force(&level).await?))
+        Ok(TopicConfigs::new(
+            own,
+            self.policies.read_in_force(&level).await?,
+            self.config.message_bytes_max,
+        ))
     }
 
     /// Reads the configuration of a topic from metadata.

@@ -1,10 +1,9 @@
 //! The configs of Kafka's topics: names, allowed values and defaults.
 
 use crate::broker::policies::Policies;
-use crate::pulsar_protocol::MAX_MESSAGE_SIZE_DEFAULT;
 use Kind::*;
 
-pub const CLEANUP_POLICY: &str = "cleanup.policy";
+pub const CLEANUP_POLICY: &str = Policies::CLEANUP_POLICY;
 pub const RETENTION_MS: &str = "retention.ms";
 pub const RETENTION_BYTES: &str = "retention.bytes";
 pub const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
@@ -63,7 +62,7 @@ pub(super) static CONFIGS: &[Config] = &[
     },
     Config {
         name: MAX_MESSAGE_BYTES,
-        kind: Int(1, MAX_MESSAGE_SIZE_DEFAULT as i32),
+        kind: Int(1, i32::MAX),
         default: "5242880",
         effect: "The largest batch, after compression.",
     },

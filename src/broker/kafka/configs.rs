@@ -6,18 +6,17 @@
 use std::collections::BTreeMap;
 
 use super::config_table::{
-    CLEANUP_POLICY, CONFIGS, Config, DELETE_RETENTION, MAX_MESSAGE_BYTES, RETENTION_BYTES,
+    CLEANUP_POLICY, CONFIGS, Config, DELETE_RETENTION, Kind, MAX_MESSAGE_BYTES, RETENTION_BYTES,
     RETENTION_MS,
 };
 use crate::broker::policies::{Policies, Retention};
-use crate::pulsar_protocol::MAX_MESSAGE_SIZE_DEFAULT;
 
 const MINUTE: i64 = 60_000;
 const MIB: i64 = 1 << 20;
 /// The threshold that `cleanup.policy=compact` sets.
 const COMPACTION_BYTES: u64 = 16 << 20;
 
-/// Values by name, each checked by its [`Config`].
+/// Values by name, each accepted by [`TopicConfigs::check`].
 pub type ConfigValues = BTreeMap<String, String>;
 
 pub struct ShownConfig {
@@ -32,6 +31,8 @@ pub struct TopicConfigs {
     pub(super) own: Box<Policies>,
     /// The policies in force for the namespace.
     namespace: Box<Policies>,
+    /// The broker's limit, which no topic can raise.
+    message_bytes_max: usize,
 }
 
 /// Returns a limit in the unit of its policy. It is rounded up, so that nothing is deleted early.
@@ -40,7 +41,7 @@ fn in_units(text: &str, unit: i64) -> i64 {
 }
 
 /// Returns the value of a config under these policies.
-fn value_of(policies: &Policies, name: &str) -> String {
+fn value_of(policies: &Policies, name: &str, message_bytes_max: usize) -> String {
     let text = policies.kafka_config(name);
     let limit = |units: i64, unit| match text.filter(|text| in_units(text, unit) == units) {
         Some(text) => text.to_owned(),
@@ -58,7 +59,7 @@ fn value_of(policies: &Policies, name: &str) -> String {
         }
         MAX_MESSAGE_BYTES => {
             let limit = policies.message_bytes_max.filter(|limit| *limit > 0).unwrap_or(u32::MAX);
-            MAX_MESSAGE_SIZE_DEFAULT.min(limit as usize).to_string()
+            message_bytes_max.min(limit as usize).to_string()
         }
         // Pulsar's compaction keeps no tombstones.
         DELETE_RETENTION if compacts && policies.kafka.is_none() => "0".to_owned(),
@@ -67,8 +68,8 @@ fn value_of(policies: &Policies, name: &str) -> String {
 }
 
 impl TopicConfigs {
-    pub(super) fn new(own: Policies, namespace: Policies) -> Self {
-        Self { own: Box::new(own), namespace: Box::new(namespace) }
+    pub(super) fn new(own: Policies, namespace: Policies, message_bytes_max: usize) -> Self {
+        Self { own: Box::new(own), namespace: Box::new(namespace), message_bytes_max }
     }
 
     fn in_force(&self) -> Policies {
@@ -84,15 +85,26 @@ impl TopicConfigs {
 
     /// Returns the value in force.
     pub fn value(&self, name: &str) -> String {
-        value_of(&self.in_force(), name)
+        value_of(&self.in_force(), name, self.message_bytes_max)
+    }
+
+    /// Returns a value as it is stored, or the reason it is refused.
+    pub fn check(&self, name: &str, value: Option<&str>) -> Result<String, String> {
+        let config = Config::named(name)?;
+        match name {
+            MAX_MESSAGE_BYTES => {
+                Config { kind: Kind::Int(1, self.message_bytes_max as i32), ..*config }.check(value)
+            }
+            _ => config.check(value),
+        }
     }
 
     /// Returns all configs.
     pub fn shown(&self) -> Vec<ShownConfig> {
         let (in_force, inherited) = (self.in_force(), self.inherited());
         let show = |config: &'static Config| {
-            let (value, default) =
-                (value_of(&in_force, config.name), value_of(&inherited, config.name));
+            let [value, default] = [&in_force, &inherited]
+                .map(|all| value_of(all, config.name, self.message_bytes_max));
             let is_own = value != default || in_force.kafka_config(config.name) == Some(&value);
             ShownConfig { config, own: is_own.then_some(value), default }
         };
@@ -146,7 +158,7 @@ mod tests {
     }
 
     fn native() -> TopicConfigs {
-        let mut configs = TopicConfigs::new(Policies::default(), Policies::default());
+        let mut configs = TopicConfigs::new(Policies::default(), Policies::default(), 5 << 20);
         configs.own.kafka.get_or_insert_default().is_native = true;
         configs
     }
@@ -185,10 +197,7 @@ mod tests {
             (RETENTION_MS, "1d"),
             ("unknown", "1"),
         ] {
-            assert!(
-                Config::named(name).and_then(|config| config.check(Some(value))).is_err(),
-                "{name}"
-            );
+            assert!(native().check(name, Some(value)).is_err(), "{name}");
         }
     }
 }

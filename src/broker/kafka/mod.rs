@@ -1,6 +1,7 @@
 //! Topics as Kafka's clients see them (`docs/internals/kafka.md`). An offset is the index of a message in
 //! its topic. Entries are stored as their producers sent them, and converted when the other protocol reads.
 
+mod access;
 mod administration;
 mod batch_rules;
 pub mod config_table;

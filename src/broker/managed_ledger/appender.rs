@@ -14,10 +14,14 @@ use super::machine::{AppendOutcome, Effect, Machine, NewEntry};
 use super::pending::Span;
 use super::roll::{self, RollError};
 use super::shared::{LedgerEvent, Shared};
+use crate::broker::policies::Retention;
 use crate::domain::{EntryId, Instant, LedgerId, Position, WallTime};
 use crate::invariant;
 use crate::ledger::{AppendRefused, ClosedLedger, LedgerWriter, WriterEnd};
 use crate::runtime::prefetch;
+
+/// The ledgers of a topic whose ledgers are as long as its retention, with the one that is about to go.
+const RETAINED_LEDGERS: usize = 3;
 
 /// The result of a rollover step.
 pub(in crate::broker) enum RollStep {
@@ -108,6 +112,14 @@ impl Appender {
         if self.shared.chain.lock().ledgers.len() == 1 {
             self.machine
                 .limit_age(config.consumed_ledger_age_max, config.consumed_ledger_bytes_min);
+        }
+    }
+
+    /// Keeps the current ledger within the limits of retention, unless a subscription holds earlier ones.
+    pub(in crate::broker) fn roll_early_for(&mut self, retention: Retention) {
+        if self.shared.chain.lock().ledgers.len() <= RETAINED_LEDGERS {
+            self.machine.limit_age(retention.time().unwrap_or(Duration::MAX), 0);
+            self.machine.limit_age(Duration::ZERO, retention.bytes().unwrap_or(u64::MAX));
         }
     }
 

@@ -14,7 +14,7 @@ use super::error::ManagedLedgerError;
 use super::handle::ManagedLedger;
 use super::read::{self, StoredEntry};
 use super::shared::Shared;
-use crate::domain::{EntryId, LedgerId, Position};
+use crate::domain::{EntryId, LedgerId, Position, WallTime};
 
 /// The origin of an entry in a compacted ledger.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -29,6 +29,8 @@ struct Head {
     /// The messages that are left of a batch, as a bit set. Empty: all.
     #[prost(fixed64, repeated, tag = "4")]
     kept: Vec<u64>,
+    #[prost(uint64, optional, tag = "5")]
+    compacted_at: Option<u64>,
 }
 
 /// An entry on its way into or out of a compacted ledger.
@@ -38,6 +40,8 @@ pub(in crate::broker) struct KeptEntry {
     pub(in crate::broker) number: u64,
     /// The messages that are left of a batch, as a bit set. Empty: all.
     pub(in crate::broker) kept: Vec<u64>,
+    /// The time of its first compaction, if that has kept tombstones in it.
+    pub(in crate::broker) compacted_at: Option<WallTime>,
     /// The entry as stored in the log, with its header.
     pub(in crate::broker) stored: Bytes,
 }
@@ -49,6 +53,7 @@ impl KeptEntry {
             entry: self.position.entry.0 as u64,
             number: self.number,
             kept: self.kept.clone(),
+            compacted_at: self.compacted_at.map(|time| time.0),
         };
         let length = head.encoded_len();
         let mut encoded = BytesMut::with_capacity(length + 4 + self.stored.len());
@@ -62,10 +67,10 @@ impl KeptEntry {
         let damaged = |error: prost::DecodeError| {
             ManagedLedgerError::Storage(format!("an entry of a compacted ledger: {error}"))
         };
-        let Head { ledger, entry: id, number, kept } =
+        let Head { ledger, entry: id, number, kept, compacted_at } =
             Head::decode_length_delimited(&mut entry).map_err(damaged)?;
         let position = Position::new(LedgerId(ledger), EntryId(id as i64));
-        Ok(Self { position, number, kept, stored: entry })
+        Ok(Self { position, number, kept, compacted_at: compacted_at.map(WallTime), stored: entry })
     }
 }
 
@@ -136,7 +141,7 @@ impl ManagedLedger {
 }
 
 impl KeptEntry {
-    fn open(&self, shared: &Shared) -> Result<StoredEntry, ManagedLedgerError> {
+    pub(super) fn open(&self, shared: &Shared) -> Result<StoredEntry, ManagedLedgerError> {
         let reads_up_to = shared.context.config.formats.reads_up_to;
         read::open_entry(self.position, self.number, &self.stored, reads_up_to)
     }
@@ -198,7 +203,7 @@ pub(super) async fn position_of_index(
 }
 
 /// Counts the entries of a result that lie before a place in the log.
-async fn count_before(
+pub(super) async fn count_before(
     shared: &Shared,
     log: &CompactedLog,
     is_before: impl Fn(&StoredEntry) -> bool,
@@ -247,6 +252,7 @@ mod tests {
     #[test]
     fn entries_of_a_compacted_ledger_are_restored() {
         let entry = KeptEntry {
+            compacted_at: Some(WallTime(1)),
             position: Position::new(LedgerId(3), EntryId(0)),
             number: 70,
             kept: vec![0, 0b100],

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::OnceCell;
 
 use super::chain::BEFORE_ALL;
-use crate::domain::{LedgerId, Position};
+use crate::domain::{LedgerId, Position, WallTime};
 use crate::ledger::LedgerReader;
 use crate::reached;
 use crate::runtime::Mutex;
@@ -31,6 +31,18 @@ pub struct Compacted {
     pub bytes: u64,
     /// The last position that was compacted.
     pub horizon: Position,
+    /// Set if it was made by Kafka's rules. Kafka's consumers then read it whatever the policies say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cleaned: Option<Cleaned>,
+}
+
+/// The facts that tell when a result must be made again although nothing is new.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cleaned {
+    /// Messages before this index had been deleted, and were left out.
+    pub first_index: u64,
+    /// The first compaction of its oldest tombstone.
+    pub tombstones_since: Option<WallTime>,
 }
 
 /// The state of compaction in the topic's record.
@@ -212,7 +224,7 @@ mod tests {
     }
 
     fn result(ledger: u64, horizon: Position) -> Compacted {
-        Compacted { ledger: LedgerId(ledger), entries: 1, bytes: 1, horizon }
+        Compacted { ledger: LedgerId(ledger), entries: 1, bytes: 1, horizon, cleaned: None }
     }
 
     #[test]

@@ -56,11 +56,9 @@ impl NumberedLog {
 
     /// Returns whether reads by index begin with the result of the last compaction.
     fn reads_compacted(&self) -> bool {
-        let has_result = self.shared.compaction.lock().current().is_some();
-        let policies = |name| self.shared.context.policies.of(&name);
-        has_result
-            && TopicName::parse(&self.shared.name)
-                .is_ok_and(|name| policies(name).compacts_at().is_some())
+        let Some(result) = self.shared.compaction.lock().record().current else { return false };
+        let compacts = |name| self.shared.context.policies.of(&name).compacts_at().is_some();
+        result.cleaned.is_some() || TopicName::parse(&self.shared.name).is_ok_and(compacts)
     }
 
     /// Returns the first index that may be read.

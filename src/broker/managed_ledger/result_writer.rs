@@ -62,6 +62,12 @@ impl ResultWriter {
     ) -> Result<Compacted, ManagedLedgerError> {
         let closed = self.writer.close().await.map_err(failed)?;
         let entries = u64::try_from(closed.last_entry.0 + 1).unwrap_or(0);
-        Ok(Compacted { ledger: closed.ledger, entries, bytes: closed.length, horizon })
+        Ok(Compacted {
+            ledger: closed.ledger,
+            entries,
+            bytes: closed.length,
+            horizon,
+            cleaned: None,
+        })
     }
 }

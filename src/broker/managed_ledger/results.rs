@@ -86,6 +86,13 @@ impl ManagedLedger {
         self.change_compaction(record).await
     }
 
+    /// Gives the current result up. No compaction may be running.
+    pub(in crate::broker) async fn drop_result(&self) -> Result<(), ManagedLedgerError> {
+        let mut record = self.shared().compaction.lock().record().clone();
+        record.unused.extend(record.current.take().map(|former| former.ledger));
+        self.change_compaction(record).await
+    }
+
     async fn change_compaction(&self, record: CompactionRecord) -> Result<(), ManagedLedgerError> {
         let value = serde_json::to_vec(&record)
             .map_err(|error| ManagedLedgerError::Metadata(error.to_string()))?;

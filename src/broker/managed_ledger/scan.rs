@@ -65,6 +65,7 @@ impl Scan {
             position: Position::new(first.ledger, EntryId(entry)),
             number: number + entry as u64,
             kept: Vec::new(),
+            compacted_at: None,
             stored,
         };
         Ok((first.entry.0..).zip(found).map(kept).collect())

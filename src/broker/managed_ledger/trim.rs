@@ -24,7 +24,8 @@ struct Keeping {
 
 impl Keeping {
     fn by(policies: &Policies) -> Self {
-        let retention = policies.retention.unwrap_or_default();
+        let retention =
+            policies.retention.filter(|_| !policies.compaction_replaces_log()).unwrap_or_default();
         Self { retention, compacts: Some(policies.compacts_at().is_some()) }
     }
 }

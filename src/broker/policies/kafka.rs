@@ -19,6 +19,8 @@ pub struct KafkaPolicies {
 }
 
 impl Policies {
+    pub(in crate::broker) const CLEANUP_POLICY: &str = "cleanup.policy";
+
     /// Returns the policies in force for a topic that sets these. Kafka's consumers have no subscriptions, so
     /// their topics do not inherit the rules that delete what no subscription needs.
     pub(in crate::broker) fn over_namespace(&self, mut namespace: Self) -> Self {
@@ -29,6 +31,13 @@ impl Policies {
             }
         }
         self.over(&namespace)
+    }
+
+    /// Returns whether the result of a compaction takes the place of the log, as in Kafka. Pulsar's compaction
+    /// leaves the log to retention.
+    pub(in crate::broker) fn compaction_replaces_log(&self) -> bool {
+        self.compacts_at().is_some()
+            && self.kafka_config(Self::CLEANUP_POLICY).is_some_and(|text| text.contains("compact"))
     }
 
     /// Returns a value as a Kafka client has set it.

@@ -24,6 +24,16 @@ pub struct Retention {
 }
 
 impl Retention {
+    /// Returns the time for which messages are kept, if some are and that is limited.
+    pub(in crate::broker) fn time(self) -> Option<Duration> {
+        (self.minutes > 0).then(|| Duration::from_secs((self.minutes as u64).saturating_mul(60)))
+    }
+
+    /// Returns the size that is kept, if something is and that is limited.
+    pub(in crate::broker) fn bytes(self) -> Option<u64> {
+        (self.mebibytes > 0).then(|| (self.mebibytes as u64).saturating_mul(MIB))
+    }
+
     /// Returns whether a consumed ledger is kept that was closed `age` ago, if `bytes` remain in the
     /// topic without it.
     pub(in crate::broker) fn keeps(self, age: Duration, bytes: u64) -> bool {

@@ -10,6 +10,7 @@ mod compaction;
 mod deduplication;
 mod delays;
 mod groups;
+mod kafka_cleanup;
 mod lifecycle;
 mod policies;
 mod publishing;

@@ -16,7 +16,7 @@ use crate::domain::TransactionId;
 const MINUTE: Duration = Duration::from_secs(60);
 
 /// Begins a transaction with messages in topic `t`.
-async fn begin(cluster: &Cluster) -> TransactionId {
+pub(super) async fn begin(cluster: &Cluster) -> TransactionId {
     let id =
         cluster.broker.begin_transaction(0, MINUTE, &Principal::everyone()).await.expect("an id");
     let topic =

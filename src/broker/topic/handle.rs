@@ -17,15 +17,18 @@ use crate::broker::messages::{
     SeekTarget, SkipTo, SubscribeOptions,
 };
 use crate::broker::quota::TenantUse;
+use crate::broker::rate_limit::RateLimit;
 use crate::broker::stats::{ConsumerStats, TopicStats};
 use crate::broker::traffic::VolumeCounter;
-use crate::domain::{Position, TopicName, TransactionId, WallTime};
-use crate::runtime::{MailboxSender, prefetch};
+use crate::domain::{Instant, Position, TopicName, TransactionId, WallTime};
+use crate::runtime::{MailboxSender, Mutex, prefetch};
 
 /// Access to the messages of a persistent topic.
 pub(super) struct Stored {
     pub(super) log: NumberedLog,
     pub(super) compactor: Arc<Compactor>,
+    /// The dispatch rate for Kafka's consumers, which read without the topic's task.
+    pub(super) fetch_limit: Mutex<RateLimit>,
 }
 
 /// The way to a topic for short commands that are bounded elsewhere.
@@ -100,6 +103,22 @@ impl Topic {
     /// Returns access to the log by sequence number. Fails if the topic is not persistent.
     pub fn log(&self) -> Result<&NumberedLog, BrokerError> {
         self.inner.stored().map(|stored| &stored.log)
+    }
+
+    /// Returns the bytes that Kafka's consumers may read now.
+    pub fn fetch_allowance(&self, now: Instant) -> usize {
+        match self.inner.stored.as_ref().map(|stored| stored.fetch_limit.lock().available(now)) {
+            None | Some((0, _)) => 0,
+            Some((_, bytes)) => usize::try_from(bytes).unwrap_or(usize::MAX),
+        }
+    }
+
+    /// Counts what Kafka's consumers have read, for the dispatch rate and the broker's load.
+    pub fn count_fetched(&self, messages: u64, bytes: u64, now: Instant) {
+        self.inner.delivered.add(messages, bytes);
+        if let Some(stored) = &self.inner.stored {
+            stored.fetch_limit.lock().take(messages, bytes, now);
+        }
     }
 
     pub(in crate::broker) fn shared(&self) -> &Arc<TopicShared> {

@@ -69,7 +69,11 @@ pub(in crate::broker) async fn load(
         tenant: context.quotas.of(&name.namespace().tenant),
         closing: AtomicBool::new(false),
         has_old_transactions: AtomicBool::new(false),
-        stored: Some(Stored { log: ledger.numbered(), compactor: Compactor::new(ledger.clone()) }),
+        stored: Some(Stored {
+            log: ledger.numbered(),
+            compactor: Compactor::new(ledger.clone()),
+            fetch_limit: Default::default(),
+        }),
         published: VolumeCounter::default(),
         delivered: VolumeCounter::default(),
     });

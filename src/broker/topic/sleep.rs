@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 use super::handle::Topic;
 use super::task::TopicTask;
 use crate::broker::bundle_log::{Activity, SleepNote};
-use crate::broker::compaction::CompactionState;
+use crate::broker::compaction::{Cleanup, CompactionState};
 use crate::broker::policies::Policies;
 use crate::reached;
 
@@ -25,7 +25,9 @@ pub(in crate::broker) fn upkeep_hash(policies: &Policies) -> u32 {
     let messages = (policies.retention, policies.time_to_live(), policies.compacts_at());
     let quotas = (policies.backlog_age_quota, policies.backlog_size_quota);
     let unused = (policies.subscription_expiration(), policies.inactive_topics);
-    crc32c::crc32c(&serde_json::to_vec(&(messages, quotas, unused)).unwrap_or_default())
+    crc32c::crc32c(
+        &serde_json::to_vec(&(messages, quotas, unused, &policies.kafka)).unwrap_or_default(),
+    )
 }
 
 impl Topic {
@@ -69,7 +71,16 @@ impl TopicTask {
         // The last ledger is never deleted.
         let retention = policies.retention.filter(|kept| kept.minutes > 0 && ledgers > 1);
         let retention = retention.and_then(|kept| seconds(kept.minutes.saturating_mul(60)));
-        let due = expiry.chain(retention).min().map(|age| {
+        let cleanup =
+            Cleanup::of(policies).zip(self.shared.stored.as_ref()).and_then(|(rules, stored)| {
+                let is_empty = stored.log.first_index() >= stored.log.end().index;
+                rules.next_work(
+                    self.shared.compaction().result,
+                    self.ledger.bytes_to_compact(),
+                    is_empty,
+                )
+            });
+        let due = expiry.chain(retention).chain(cleanup).min().map(|age| {
             let pause = u64::try_from((age / LATE_PART).as_millis()).unwrap_or(u64::MAX);
             self.wall.0.saturating_add(pause)
         });

@@ -34,6 +34,9 @@ impl TopicTask {
         let now = self.now;
         self.throttle.publish.set(self.policies.publish_rate(), now);
         self.throttle.dispatch.set(self.policies.dispatch_rate(), now);
+        if let Some(stored) = &self.shared.stored {
+            stored.fetch_limit.lock().set(self.policies.dispatch_rate(), now);
+        }
         let rate = self.policies.subscription_dispatch_rate();
         for subscription in self.subscriptions.values_mut() {
             subscription.dispatch_limit.set(rate, now);

@@ -13,6 +13,7 @@ use tokio::sync::oneshot;
 use super::command::Administration;
 use super::job::{Deed, Finished, Upkeep};
 use super::task::TopicTask;
+use crate::broker::compaction::Cleanup;
 use crate::broker::error::BrokerError;
 use crate::broker::managed_ledger::{ManagedLedger, ManagedLedgerError};
 use crate::broker::messages::{CloseReason, SkipTo};
@@ -77,14 +78,16 @@ impl TopicTask {
             idle: self.now.since(self.used_at),
         };
         // Without subscriptions, readers expect to find the recent messages.
-        if !survey.subscriptions.is_empty() {
+        if !survey.subscriptions.is_empty() || self.policies.compaction_replaces_log() {
             self.appender.roll_early_if_consumed();
+        }
+        if let Some(retention) = Cleanup::of(&self.policies).and_then(|rules| rules.retention) {
+            self.appender.roll_early_for(retention);
         }
         let (ledger, store) = (self.ledger.clone(), self.policies.store());
         self.release_results();
-        let compacts_at = self.policies.compacts_at();
         let compaction =
-            self.shared.stored.as_ref().map(|stored| stored.compactor.keep_up(compacts_at));
+            self.shared.stored.as_ref().map(|stored| stored.compactor.keep_up(&self.policies));
         self.jobs.push(Box::pin(async move {
             let upkeep = decide(&ledger, &store, survey).await;
             if let Some(compaction) = compaction {

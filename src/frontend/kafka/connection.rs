@@ -8,6 +8,8 @@ use tokio::sync::OnceCell;
 
 use super::config::KafkaConfig;
 use super::fetch_session::{FetchSession, PartitionKey};
+use super::login::Login;
+use super::metrics::Metrics;
 use super::refusal::{Node, Refusal};
 use super::share_session::ShareSession;
 use crate::access::{Credentials, Principal};
@@ -36,16 +38,36 @@ pub(super) struct Shared {
     /// The topics of that namespace for the patterns of groups, with the time before they were listed.
     pub(super) listed: tokio::sync::Mutex<Option<(Instant, Vec<KafkaTopic>)>>,
     pub(super) queues: ShareQueues,
+    pub(super) metrics: Arc<Metrics>,
+    /// The key from which unknown users of SCRAM get their salt.
+    pub(super) decoy_secret: [u8; 32],
     cluster_id: OnceCell<String>,
 }
 
 impl Shared {
-    pub(super) fn new(runtime: Runtime, broker: Broker, config: KafkaConfig) -> Self {
+    pub(super) fn new(
+        runtime: Runtime,
+        broker: Broker,
+        config: KafkaConfig,
+        metrics: Arc<Metrics>,
+    ) -> Self {
         // It has been checked before.
         let namespace = NamespaceName::parse(&config.namespace);
         let namespace = namespace.unwrap_or_else(|_| NamespaceName::public_default());
         let (names, listed, queues, cluster_id) = Default::default();
-        Self { runtime, broker, config, namespace, names, listed, queues, cluster_id }
+        let decoy_secret = runtime.random.fork("decoys").secret();
+        Self {
+            runtime,
+            broker,
+            config,
+            metrics,
+            decoy_secret,
+            namespace,
+            names,
+            listed,
+            queues,
+            cluster_id,
+        }
     }
 
     pub(super) async fn cluster_id(&self) -> Result<String, BrokerError> {
@@ -98,6 +120,7 @@ pub(super) struct Attention {
 pub(super) struct Connection {
     shared: Arc<Shared>,
     pub(super) open: Arc<OpenConnection>,
+    pub(super) login: Mutex<Login>,
     pub(super) facts: Mutex<ConnectionInfo>,
     pub(super) attention: Watched<Attention>,
     /// Partitions that the client has used, each valid as long as its topic stays loaded.
@@ -134,6 +157,7 @@ impl Connection {
         Self {
             shared,
             open,
+            login: Mutex::default(),
             facts: Mutex::new(facts),
             attention: Watched::default(),
             partitions: Mutex::default(),
@@ -180,7 +204,7 @@ impl Connection {
     pub(super) fn principal(&self) -> Option<Principal> {
         let certificate = self.certificate.as_ref().and_then(|place| place.get());
         let credentials = certificate.map_or(Credentials::Nothing, Credentials::Certificate);
-        self.broker.gate().authenticate(credentials, self.runtime.clock.wall()).ok()
+        self.login.lock().principal(&self.broker, credentials, self.runtime.clock.wall())
     }
 }
 

@@ -1,9 +1,10 @@
 //! The rights of a client in Kafka's terms. Like topics, groups and transactional ids belong to a namespace:
-//! the one that their name begins with, or else the port's.
+//! the one that their name begins with, or else the port's. An ACL decides if there is one, and
+//! otherwise the permissions that hold for all protocols.
 
 use super::connection::{Call, Shared};
 use super::refusal::Refusal;
-use crate::access::{Denied, Operation, Resource, Right};
+use crate::access::{Acl, Attempt, Denied, Operation, Resource, Right};
 use crate::broker::transaction::Transactor;
 use crate::domain::{NamespaceName, TopicName};
 use crate::kafka_protocol::{ErrorCode, ProducerEpoch};
@@ -71,31 +72,65 @@ impl Shared {
 }
 
 impl Call {
-    fn decide(&self, operation: Operation, object: Object<'_>) -> Result<(), Denied> {
-        if self.broker.gate().is_superuser(&self.principal) {
+    /// Decides by the ACLs, or else by whether the client has a right.
+    fn decide(&self, operation: Operation, object: Object<'_>, right: Right) -> Result<(), Denied> {
+        let (broker, principal) = (&self.broker, &self.principal);
+        if broker.gate().is_superuser(principal) {
             return Ok(());
         }
-        let resource = match object {
-            Object::Topic(name) => Resource::Topic(name.partitioned()),
+        let whole;
+        let (kind, name, resource) = match object {
+            Object::Topic(name) => {
+                whole = name.partitioned();
+                (Acl::TOPIC, whole.local(), Resource::Topic(whole.clone()))
+            }
             Object::Group(id) => {
                 let (namespace, name) = self.place_of(id);
-                Resource::Subscriptions(namespace, name.to_owned())
+                (Acl::GROUP, name, Resource::Subscriptions(namespace, name.to_owned()))
             }
-            Object::TransactionalId(id) => Resource::Namespace(self.place_of(id).0),
-            Object::Cluster => Resource::Cluster,
+            Object::TransactionalId(id) => {
+                let (namespace, name) = self.place_of(id);
+                (Acl::TRANSACTIONAL_ID, name, Resource::Namespace(namespace))
+            }
+            Object::Cluster => (Acl::CLUSTER, Acl::CLUSTER_NAME, Resource::Cluster),
         };
-        self.broker.authorize(&self.principal, object.right(operation), &resource)
+        let host = self.open.address().rsplit_once(':').map_or("", |(host, _)| host);
+        let host = host.trim_matches(['[', ']']).trim_start_matches("::ffff:");
+        let attempt = Attempt { role: principal.role(), host, operation, kind, name };
+        let creates_here =
+            operation == Operation::Create && resource.namespace() == Some(&self.namespace);
+        match broker.acl_verdict(resource.namespace(), attempt) {
+            Some(true) => Ok(()),
+            Some(false) => Err(Denied(format!("an ACL denies {operation:?} to {principal}"))),
+            None if creates_here && self.permits(operation, Object::Cluster) => Ok(()),
+            None => broker.authorize(principal, right, &resource),
+        }
+    }
+
+    /// Fails without access control, where ACLs and users would have no effect.
+    pub(super) fn require_access_control(&self) -> Result<(), Refusal> {
+        match self.broker.gate().is_enabled() {
+            true => Ok(()),
+            false => {
+                Err(Refusal::new(ErrorCode::SECURITY_DISABLED, "access control is not enabled"))
+            }
+        }
     }
 
     /// Returns whether the client may do something. For lists, which leave out what it may not see.
     pub(super) fn permits(&self, operation: Operation, object: Object<'_>) -> bool {
-        self.decide(operation, object).is_ok()
+        self.decide(operation, object, object.right(operation)).is_ok()
+    }
+
+    /// Returns whether the client may create a topic by using it, as Pulsar's clients do.
+    pub(super) fn permits_first_use(&self, topic: &TopicName) -> bool {
+        self.decide(Operation::Create, Object::Topic(topic), Right::Use).is_ok()
     }
 
     /// Fails if the client may not do something. The audit log gets refusals and administrators' changes.
     pub(super) fn check(&self, operation: Operation, object: Object<'_>) -> Result<(), Refusal> {
         use Operation::*;
-        let decided = self.decide(operation, object);
+        let decided = self.decide(operation, object, object.right(operation));
         if decided.is_ok() && matches!(operation, Read | Write | Describe | DescribeConfigs) {
             return Ok(());
         }

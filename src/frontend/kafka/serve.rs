@@ -179,7 +179,10 @@ impl Requests {
         if !response.is_empty() {
             send(&self.connection.open, &self.outbox, response);
         }
-        if self.answered_at.is_some() || self.connection.principal().is_some() {
+        if self.connection.login.lock().has_failed() {
+            return Err(Close("the login has failed".to_owned()));
+        }
+        if self.connection.principal().is_some() {
             self.answered_at = Some(self.connection.runtime.clock.now());
         }
         Ok(())
@@ -195,7 +198,7 @@ impl Requests {
         self.writers.forget_closed();
         self.connection.partitions.lock().retain(|_, partition| !partition.is_closed());
         let deadline = match self.answered_at {
-            None if self.connection.principal().is_none() => since + LOGIN_LIMIT,
+            None if self.connection.principal().is_none() => return Ok(now >= since + LOGIN_LIMIT),
             answered_at => answered_at.unwrap_or(since) + IDLE_LIMIT,
         };
         Ok(self.running.is_empty() && now >= deadline)

@@ -47,6 +47,14 @@ macro_rules! message {
 
         impl Nullable for $name {}
 
+        #[cfg(test)]
+        impl $crate::kafka_protocol::sample::Sample for $name {
+            #[inline]
+            fn sample(_name: &str) -> Self {
+                Self { $($field: $crate::kafka_protocol::sample::field(stringify!($field), _name),)* }
+            }
+        }
+
         // Inline functions are compiled only if they are used, and most messages go in one direction.
         #[allow(unused_mut, unused_variables, reason = "few structs have tagged fields")]
         impl Field for $name {

@@ -83,7 +83,16 @@ const ROWS: &[(&str, &[Panel])] = &[
                     ("sum(pulsar_producers_count)", "producers"),
                     ("sum(pulsar_consumers_count)", "consumers"),
                     ("sum(pulsar_active_connections)", "connections"),
+                    ("sum(seawall_kafka_connections)", "Kafka connections"),
                 ],
+            ),
+            panel(
+                "Kafka requests",
+                "ops",
+                &[(
+                    "sum by (api) (rate(seawall_kafka_requests_total[$__rate_interval]))",
+                    "{{api}}",
+                )],
             ),
             panel(
                 "Connections closed by the node",

@@ -4,7 +4,6 @@ use super::describe_configs::of_topic;
 use crate::access::Operation;
 use crate::broker::PARTITIONS_MAX;
 use crate::broker::kafka::ConfigValues;
-use crate::broker::kafka::config_table::Config;
 use crate::frontend::kafka::connection::Call;
 use crate::frontend::kafka::refusal::{Refusal, Repeats, outcome};
 use crate::frontend::kafka::rights::Object;
@@ -64,15 +63,15 @@ async fn create(
     call.check(Operation::Create, Object::Topic(&name))?;
     let default = broker.partitions_on_first_use(name.namespace()).flatten();
     let count = partitions(topic, default.unwrap_or(call.config.partitions))?;
+    let mut configs = broker.default_configs(name.namespace()).await?;
     let mut values = ConfigValues::new();
     for CreatableTopicConfig { name, value } in &topic.configs {
-        let value = Config::named(name).and_then(|config| config.check(value.as_deref()));
+        let value = configs.check(name, value.as_deref());
         values.insert(
             name.clone(),
             value.map_err(|reason| Refusal::new(ErrorCode::INVALID_CONFIG, reason))?,
         );
     }
-    let mut configs = broker.default_configs(name.namespace()).await?;
     let mut result = CreatableTopicResult {
         num_partitions: count as i32,
         replication_factor: 1,

@@ -175,8 +175,10 @@ impl Reading {
         if next >= limit {
             return Ok(());
         }
+        let now = call.runtime.clock.now();
+        let allowance @ 1.. = partition.topic.fetch_allowance(now) else { return Ok(()) };
         progress.bytes_max = progress.bytes_max.min(affordable(call));
-        let room = self.bytes_max.saturating_sub(self.records.len());
+        let room = self.bytes_max.saturating_sub(self.records.len()).min(allowance);
         let room = room.min(progress.bytes_max.saturating_sub(progress.bytes));
         if room > 0 || progress.bytes == 0 {
             // Charged in advance, because many requests may wait for the disk together.
@@ -191,6 +193,9 @@ impl Reading {
                     }
                     batch.put(*offset as i64, partition.leader_epoch, &mut self.records);
                 }
+                let records =
+                    fetched.batches.iter().map(|(_, batch)| u64::from(batch.header.count));
+                partition.topic.count_fetched(records.sum(), fetched.bytes as u64, now);
                 progress.bytes += fetched.bytes;
                 self.next = fetched.next as i64;
             }

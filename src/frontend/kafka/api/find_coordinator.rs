@@ -40,7 +40,11 @@ async fn find(
             call.check(Operation::Describe, Object::Group(key)).map_err(|refusal| refusal.code)?;
             call.broker.topic_of_group(key).await?
         }
-        TRANSACTION => call.broker.topic_of_transactional_id(key).await?,
+        TRANSACTION => {
+            call.check(Operation::Describe, Object::TransactionalId(key))
+                .map_err(|refusal| refusal.code)?;
+            call.broker.topic_of_transactional_id(key).await?
+        }
         _ => return Err(ErrorCode::INVALID_REQUEST),
     };
     lookups.leader(&topic).await.map(|(node, _)| node).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)

@@ -104,7 +104,7 @@ fn changed(
     for AlterableConfig { name, config_operation, value } in changes {
         let config = Config::named(name)?;
         match (*config_operation, config.kind) {
-            (SET, _) => values.insert(name.clone(), config.check(value.as_deref())?),
+            (SET, _) => values.insert(name.clone(), configs.check(name, value.as_deref())?),
             (DELETE, _) => values.remove(name),
             (operation @ (APPEND | SUBTRACT), Kind::List(_)) => {
                 let (before, given) = (configs.value(name), config.check(value.as_deref())?);

@@ -103,6 +103,9 @@ async fn create(call: &Call, name: &str, is_wanted: bool) -> Result<KafkaTopic, 
     let name = call.new_topic_name(name)?;
     let partitions = call.broker.partitions_on_first_use(name.namespace()).filter(|_| is_wanted);
     let partitions = partitions.ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
+    if !call.permits_first_use(&name) {
+        call.check(Operation::Create, Object::Topic(&name))?;
+    }
     let partitions = partitions.unwrap_or(call.config.partitions);
     match call.broker.create_kafka_topic(&name, partitions, &BTreeMap::new()).await {
         Ok(()) | Err(BrokerError::TopicExists(_)) => Ok(call.broker.kafka_topic(&name).await?),

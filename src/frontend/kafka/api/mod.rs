@@ -7,15 +7,19 @@ mod alter_client_quotas;
 mod alter_configs;
 mod alter_partition_reassignments;
 mod alter_share_group_offsets;
+mod alter_user_scram_credentials;
 mod api_versions;
 mod consumer_group_describe;
 mod consumer_group_heartbeat;
+mod create_acls;
 mod create_partitions;
 mod create_topics;
+mod delete_acls;
 mod delete_groups;
 mod delete_records;
 mod delete_share_group_offsets;
 mod delete_topics;
+mod describe_acls;
 mod describe_client_quotas;
 mod describe_cluster;
 mod describe_configs;
@@ -23,6 +27,7 @@ mod describe_groups;
 mod describe_log_dirs;
 mod describe_share_group_offsets;
 mod describe_transactions;
+mod describe_user_scram_credentials;
 mod elect_leaders;
 mod end_txn;
 mod fetch;
@@ -43,6 +48,8 @@ mod offset_delete;
 mod offset_fetch;
 mod offset_for_leader_epoch;
 mod produce;
+mod sasl_authenticate;
+mod sasl_handshake;
 mod share_acknowledge;
 mod share_fetch;
 mod share_group_describe;
@@ -50,13 +57,16 @@ mod share_group_heartbeat;
 mod sync_group;
 mod txn_offset_commit;
 
+#[cfg(test)]
+mod tests;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
 use super::connection::{Call, Connection};
-use crate::access::Principal;
+use crate::access::{Denied, Principal};
 use crate::connection::{InFlight, Use};
 use crate::kafka_protocol::messages::api_versions::ApiVersion;
 use crate::kafka_protocol::{Api, RequestHeader, decode_request, encode_response, messages};
@@ -64,7 +74,11 @@ use crate::kafka_protocol::{Api, RequestHeader, decode_request, encode_response,
 pub(super) use produce::Writers;
 
 /// The APIs that a client may use before it has logged in.
-const FOR_STRANGERS: &[i16] = &[messages::api_versions::Request::KEY];
+const FOR_STRANGERS: &[i16] = &[
+    messages::api_versions::Request::KEY,
+    messages::sasl_handshake::Request::KEY,
+    messages::sasl_authenticate::Request::KEY,
+];
 
 /// The reason to close a connection, which is the only answer to a request that is not understood.
 pub(super) struct Close(pub(super) String);
@@ -82,6 +96,18 @@ macro_rules! handlers {
                 versions::<messages::api_versions::Request>(),
                 $(versions::<messages::$api::Request>(),)*
             ]
+        }
+
+        /// Sends each handler a request about one name. Returns the responses as text.
+        #[cfg(test)]
+        async fn try_all(call: &Call, name: &str) -> Vec<(&'static str, String)> {
+            use crate::kafka_protocol::sample::Sample;
+            let mut all = Vec::new();
+            $(
+                let response = Box::pin($api::handle(call, Sample::sample(name))).await;
+                all.push((messages::$api::Request::NAME, format!("{response:?}")));
+            )*
+            all
         }
 
         /// Starts a request other than Produce.
@@ -112,14 +138,18 @@ handlers! {
     alter_configs,
     alter_partition_reassignments,
     alter_share_group_offsets,
+    alter_user_scram_credentials,
     consumer_group_describe,
     consumer_group_heartbeat,
+    create_acls,
     create_partitions,
     create_topics,
+    delete_acls,
     delete_groups,
     delete_records,
     delete_share_group_offsets,
     delete_topics,
+    describe_acls,
     describe_client_quotas,
     describe_cluster,
     describe_configs,
@@ -127,6 +157,7 @@ handlers! {
     describe_log_dirs,
     describe_share_group_offsets,
     describe_transactions,
+    describe_user_scram_credentials,
     elect_leaders,
     end_txn,
     fetch,
@@ -146,6 +177,8 @@ handlers! {
     offset_delete,
     offset_fetch,
     offset_for_leader_epoch,
+    sasl_authenticate,
+    sasl_handshake,
     share_acknowledge,
     share_fetch,
     share_group_describe,
@@ -170,7 +203,13 @@ fn admit(
 ) -> Result<Call, Close> {
     let stranger = || FOR_STRANGERS.contains(&header.key).then(Principal::nobody);
     let principal = connection.principal().or_else(stranger);
-    let principal = principal.ok_or_else(|| Close(format!("{name} without a valid login")))?;
+    let Some(principal) = principal else {
+        let denied = Denied(format!("{name} without a valid login"));
+        let (who, now) = (("", connection.open.address()), connection.runtime.clock.now());
+        connection.broker.gate().audit(now, who, name, "", Err(&denied));
+        return Err(Close(denied.0));
+    };
+    connection.metrics.count_request(name);
     if !FOR_STRANGERS.contains(&header.key) {
         connection.is_used.get_or_init(|| connection.open.set_use(Use::Active));
     }
