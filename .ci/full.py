@@ -65,6 +65,7 @@ PARTS = [
     ("malformed Kafka requests", ".ci/clients/prepare && target/venv/bin/python .ci/clients/kafka_malformed.py long", r"ok, (.*)"),
     ("tests of franz-go", ".ci/clients/long/run kafka_franz", r"franz-go: ok, (.*)"),
     ("Kafka's tools with kills", ".ci/clients/long/run kafka_tools", r"ok, (.*)"),
+    ("Kafka's administration", ".ci/clients/long/run kafka_admin", r"ok, (.*)"),
     ("Kafka Streams", ".ci/clients/long/run kafka_streams", r"ok, (.*)"),
     ("Kafka Connect", ".ci/clients/long/run kafka_connect", r"ok, (.*)"),
     ("rebalances", f"{FAST} .ci/clients/long/run kafka_rebalance", r"ok, (.*)"),

@@ -57,6 +57,8 @@ def serve(root, user, command, data):
             run(*client, "admin", "health", env=ENVIRONMENT)
             run(*client, "produce", "t", "-m", "hello", "--url", "pulsar+ssl://localhost:6651", *login,
                 env=ENVIRONMENT)
+            for kafka_port in 9092, 9093:
+                socket.create_connection(("127.0.0.1", kafka_port)).close()
             node.send_signal(signal.SIGTERM)
             assert states.recv(100) == b"STOPPING=1"
             assert node.wait(START_SECONDS) == 0
@@ -77,7 +79,7 @@ def image():
     folder = PACKAGE / "image"
     config = json.loads(run("skopeo", "inspect", "--config", f"oci:{folder}/oci:{VERSION}"))["config"]
     assert config["User"] == f"{USER}:{USER}", config
-    assert set(config["ExposedPorts"]) == {f"{port}/tcp" for port in (6650, 6651, 8080, 8443, 9090, 9091)}, config
+    assert set(config["ExposedPorts"]) == {f"{port}/tcp" for port in (6650, 6651, 8080, 8443, 9090, 9091, 9092, 9093)}, config
     assert json.loads(run("skopeo", "inspect", "--config", f"docker-archive:{folder}/image.tar"))["config"] == config
     shutil.rmtree(folder / "unpacked", ignore_errors=True)
     run("umoci", "unpack", "--image", f"{folder}/oci:{VERSION}", folder / "unpacked")

@@ -13,6 +13,8 @@ services:
       - "8443:8443" # the same with TLS
       - "9090:9090" # gRPC
       - "9091:9091" # gRPC with TLS
+      - "9092:9092" # Kafka
+      - "9093:9093" # Kafka with TLS
     volumes:
       - data:/data
     healthcheck:

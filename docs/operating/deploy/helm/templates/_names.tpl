@@ -20,5 +20,5 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 
 {{- /* The ports of clients. */}}
 {{- define "seawall.ports" -}}
-{pulsar: 6650, http: 8080, grpc: 9090{{ if .Values.tls.secret }}, pulsar-tls: 6651, https: 8443, grpc-tls: 9091{{ end }}}
+{pulsar: 6650, http: 8080, grpc: 9090, kafka: 9092{{ if .Values.tls.secret }}, pulsar-tls: 6651, https: 8443, grpc-tls: 9091, kafka-tls: 9093{{ end }}}
 {{- end }}

@@ -87,7 +87,7 @@ spec:
             - {name: SEAWALL_ROLES, value: {{ join "," .Values.roles | quote }}}
             - {name: SEAWALL_DATA, value: /data}
             - {name: SEAWALL_LISTEN, value: 0.0.0.0}
-            {{- range $section, $port := dict "rpc" 7000 "pulsar" 6650 "http" 8080 "grpc" 9090 }}
+            {{- range $section, $port := dict "rpc" 7000 "pulsar" 6650 "http" 8080 "grpc" 9090 "kafka" 9092 }}
             - {name: SEAWALL_{{ upper $section }}_ADVERTISED, value: "$(POD).{{ $domain }}:{{ $port }}"}
             {{- end }}
             # The network policy or nodeTls protects the node-to-node port.
