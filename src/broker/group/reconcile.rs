@@ -220,6 +220,16 @@ impl Group {
         member.is_unreported || (member.assigned != member.target && (loses() || gains()))
     }
 
+    /// Returns whether a member of KIP-848 has only gains ahead, and others still have some of them.
+    pub fn awaits_more(&self, id: &str) -> bool {
+        let Some(member) = self.members().get(id) else { return false };
+        let is_taken = |slot| !has(&member.assigned, slot) && !self.is_free(slot);
+        !member.is_classic()
+            && member.revoking.is_empty()
+            && member.assigned.iter().all(|slot| has(&member.target, slot))
+            && member.target.iter().any(is_taken)
+    }
+
     /// Takes the next step of a member that reports these partitions and knows this epoch.
     pub(super) fn reconcile(&mut self, id: &str, owned: Option<&[Slot]>, known_epoch: i32) {
         let mut member = self.members()[id].clone();

@@ -79,7 +79,10 @@ impl Group {
     fn has_news(&self, id: &str) -> bool {
         match self.kind() {
             Kind::Classic => self.header.phase() != Phase::Stable,
-            _ => self.members().get(id).is_none_or(|member| self.can_advance(member)),
+            _ => self
+                .members()
+                .get(id)
+                .is_none_or(|member| self.can_advance(member) && !self.awaits_more(id)),
         }
     }
 

@@ -32,6 +32,10 @@ const SHORT_INTERVAL: i32 = 150;
 const LONG_INTERVAL: i32 = 1000;
 /// The time for which such a heartbeat is held. Meanwhile the member cannot change its subscription.
 const HOLD_TIME: Duration = Duration::from_millis(750);
+/// Both for Java's client, which spins while an answer is later than the interval. It begins a changed
+/// interval anew, so it always gets the same.
+const STEADY_INTERVAL: i32 = 300;
+const STEADY_HOLD_TIME: Duration = Duration::from_millis(240);
 
 /// The reaction of a client to a held heartbeat.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -226,16 +230,27 @@ impl Call {
         }
         beat.client = self.client();
         let patience = if beat.is_share { Patience::None } else { self.patience() };
+        // Each assignment costs a member a commit and a poll, so free partitions wait briefly for the rest.
+        let gathers = patience == Patience::Full
+            && sender.epoch > 0
+            && group.peek(|group| group.awaits_more(sender.member));
+        if gathers {
+            self.hold(&group, sender.member, STEADY_HOLD_TIME).await?;
+        }
         let mut answer = group.decide(|group| group.beat(sender, beat)).await?;
         let has_time = self.groups.lock().get(name) == Some(&LONG_INTERVAL);
         let waits = patience == Patience::Full || (patience != Patience::None && has_time);
-        if answer.is_idle && waits {
-            self.hold(&group, sender.member, HOLD_TIME).await?;
+        if answer.is_idle && waits && !gathers {
+            let time = if patience == Patience::Full { STEADY_HOLD_TIME } else { HOLD_TIME };
+            self.hold(&group, sender.member, time).await?;
             let again = Beat { client: self.client(), ..Beat::default() };
             answer = group.decide(|group| group.beat(sender, again)).await?;
         }
-        let hurries = patience == Patience::Full || answer.is_waiting;
-        let interval = if hurries { SHORT_INTERVAL } else { LONG_INTERVAL };
+        let interval = match patience {
+            Patience::Full => STEADY_INTERVAL,
+            _ if answer.is_waiting => SHORT_INTERVAL,
+            _ => LONG_INTERVAL,
+        };
         if let Some(told) = self.groups.lock().get_mut(name) {
             *told = interval;
         }

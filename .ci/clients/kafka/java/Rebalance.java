@@ -23,7 +23,8 @@ public class Rebalance {
         public void run() {
             consumer.subscribe(List.of("wide"), this);
             try {
-                while (true) consumer.poll(Duration.ofMillis(100));
+                // The client takes each step of a rebalance at its next poll.
+                while (true) consumer.poll(Duration.ofMillis(20));
             } catch (WakeupException leaving) {
                 consumer.close();
             }
