@@ -1,10 +1,10 @@
 """Apache Kafka's jars from Maven Central, and commands that run them: `java("org.apache.kafka.tools.TopicCommand", …)`."""
 
+import fcntl
 import hashlib
 import pathlib
 import shutil
 import subprocess
-import tempfile
 
 SOURCES = pathlib.Path(__file__).resolve().parent / "kafka"
 TARGET = SOURCES.parents[2] / "target/kafka"
@@ -16,14 +16,15 @@ def built(name, sources, build):
     """Returns a folder below target/kafka, which `build(folder)` fills once for each content of the source files."""
     digest = hashlib.sha256(b"".join(path.read_bytes() for path in sorted(sources))).hexdigest()
     folder = TARGET / f"{name}-{digest[:8]}"
-    if not folder.exists():
-        TARGET.mkdir(parents=True, exist_ok=True)
-        unfinished = pathlib.Path(tempfile.mkdtemp(dir=TARGET))
-        try:
+    TARGET.mkdir(parents=True, exist_ok=True)
+    with open(f"{folder}.lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not folder.exists():
+            unfinished = folder.with_suffix(".new")
+            shutil.rmtree(unfinished, ignore_errors=True)
+            unfinished.mkdir()
             build(unfinished)
             unfinished.rename(folder)
-        finally:
-            shutil.rmtree(unfinished, ignore_errors=True)
     return folder
 
 

@@ -48,11 +48,11 @@ class Trial:
     """The steps of one client. Each compares what the client reports with what the topic holds."""
 
     def __init__(self, client, address, is_long):
-        self.client, self.address, self.command = client, address, command_of(client)
+        self.client, self.address = client, address
         self.codecs = [codec for codec in CODECS if codec not in CLIENTS[client][1]]
         self.count = 10_000 if is_long else 10_000 // len(self.codecs)
         self.partitions = PARTITIONS_ON_FIRST_USE if client == "kcat" else PARTITIONS
-        self.stack, self.passed = contextlib.ExitStack(), {}
+        self.stack, self.passed = contextlib.ExitStack(), set()
 
     def start(self):
         return (Kcat if self.client == "kcat" else Driver)(self.stack, self.command, self.address)
@@ -139,6 +139,7 @@ class Trial:
 
     def steps(self):
         """Yields the features that have been seen to work."""
+        self.command = command_of(self.client)
         self.first, self.second = self.start(), self.start()
         self.create("classic")
         self.group("classic", self.codecs, self.count)
@@ -162,8 +163,8 @@ class Trial:
         try:
             with self.stack:
                 for feature in self.steps():
-                    self.passed[feature] = round(time.monotonic() - began)
-            print(f"  {self.client}: ok", self.passed, flush=True)
+                    self.passed.add(feature)
+            print(f"  {self.client}: ok in {time.monotonic() - began:.0f} s", flush=True)
         except Exception:
             print(f"  {self.client}: FAILED\n{traceback.format_exc()}", flush=True)
 
