@@ -13,7 +13,7 @@ pub(crate) trait Sample: Default {
 
 /// Returns the value of a field. Those that would undo or spoil the request stay empty.
 pub(crate) fn field<T: Sample>(field: &str, name: &str) -> T {
-    match ["forgotten_topics_data", "topic_names", "key_type"].contains(&field) {
+    match ["forgotten_topics_data", "topic_names", "key_type", "session_epoch"].contains(&field) {
         true => T::default(),
         false => T::sample(name),
     }
@@ -21,7 +21,6 @@ pub(crate) fn field<T: Sample>(field: &str, name: &str) -> T {
 
 impl Sample for bool {}
 impl Sample for i16 {}
-impl Sample for i32 {}
 impl Sample for i64 {}
 impl Sample for f64 {}
 impl Sample for Bytes {}
@@ -32,6 +31,12 @@ impl Sample for i8 {
     /// Returns the number of topics among the types of resources.
     fn sample(_: &str) -> Self {
         2
+    }
+}
+
+impl Sample for i32 {
+    fn sample(_: &str) -> Self {
+        1
     }
 }
 
