@@ -47,13 +47,12 @@ def read(address, topic, isolation="read_committed"):
         consumer.assign(partitions)
         unfinished = {one.partition for one in partitions}
         while unfinished:
-            message = consumer.poll(PATIENCE)
-            assert message is not None, f"partitions {unfinished} of {topic} do not end"
-            if message.error():
-                assert message.error().code() == KafkaError._PARTITION_EOF, message.error()
-                unfinished.discard(message.partition())
-            else:
-                yield message
+            for message in until(lambda: consumer.consume(5000, 0.02), lambda: f"partitions {unfinished} of {topic} do not end", pause=0):
+                if message.error():
+                    assert message.error().code() == KafkaError._PARTITION_EOF, message.error()
+                    unfinished.discard(message.partition())
+                else:
+                    yield message
 
 
 def committed(address, group, topic):

@@ -1,16 +1,17 @@
-"""Seven unmodified Kafka clients with their default settings: `kafka_matrix.py short|long|install [client …]`.
+"""Seven unmodified Kafka clients with their default settings: `kafka_matrix.py short|long [client …]`.
 
 A short run sends 10,000 records of each client to one node. A long one sends 10,000 with each compression to three nodes, and
 writes the table in docs/internals/kafka_clients.md.
 """
 
 import contextlib
-import os
+import json
 import pathlib
 import sys
 import tempfile
 import time
 import traceback
+import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster import LocalCluster
@@ -172,6 +173,12 @@ class Trial:
         return "works" if feature in self.passed else "not in the client" if feature in CLIENTS[self.client][1] else "fails"
 
 
+def create_on_first_use(node):
+    policy = {"allowAutoTopicCreation": True, "topicType": "partitioned", "defaultNumPartitions": PARTITIONS_ON_FIRST_USE}
+    url = f"{node.admin_url}/admin/v2/namespaces/public/default/autoTopicCreation"
+    urllib.request.urlopen(urllib.request.Request(url, json.dumps(policy).encode(), {"content-type": "application/json"}))
+
+
 def write_table(trials):
     rows = [["feature", *(f"{client} {version}" for client, (version, _) in CLIENTS.items())], ["---"] * (1 + len(trials))]
     rows += [[title, *(trial.cell(feature) for trial in trials)] for feature, title in FEATURES.items()]
@@ -180,18 +187,17 @@ def write_table(trials):
 
 
 def main(length="short", *chosen):
-    if length == "install":
-        return [command_of(client) for client in chosen or CLIENTS]
     is_long = length == "long"
-    os.environ["SEAWALL_KAFKA_PARTITIONS"] = str(PARTITIONS_ON_FIRST_USE)
     with tempfile.TemporaryDirectory() as folder, (LocalCluster if is_long else Node)(f"{folder}/data") as server:
+        node = server.nodes[0] if is_long else server
+        create_on_first_use(node)
         trials = [Trial(client, server.kafka_address, is_long) for client in chosen or CLIENTS]
         with ThreadPoolExecutor(len(trials)) as pool:
             pool.map(Trial.run, trials)
         if is_long and not chosen:
             write_table(trials)
         failed = [trial.client for trial in trials if "fails" in map(trial.cell, FEATURES)]
-        assert not failed, f"{(server.nodes[0] if is_long else server).last_log()}\nfailed: {failed}"
+        assert not failed, f"{node.last_log()}\nfailed: {failed}"
     print(f"Kafka clients: ok, {len(FEATURES)} features with {len(trials)} clients")
 
 

@@ -1,5 +1,6 @@
 """The driver of librdkafka and kafka-python; see ../kafka_drivers.py."""
 
+import logging
 import os
 import sys
 import threading
@@ -91,6 +92,8 @@ class KafkaPython:
     def consume(self, topic, group, protocol):
         chosen = {"isolation_level": "read_committed"} if protocol == "committed" else {}
         consumer = library.KafkaConsumer(topic, **self.BASE, group_id=group, auto_offset_reset="earliest", **chosen)
+        # A leader that learns of the topic late joins again, and never finishes that if a poll times out meanwhile.
+        consumer.partitions_for_topic(topic)
         while not leaving.is_set():
             for message in sum(consumer.poll(500).values(), []):
                 self.show(message)
@@ -111,6 +114,7 @@ if CLIENT == "librdkafka":
     driver = Librdkafka()
 else:
     import kafka as library
+    logging.basicConfig(level=logging.INFO, format="%(relativeCreated)d %(message).200s")
     driver = KafkaPython()
 
 for line in sys.stdin:
