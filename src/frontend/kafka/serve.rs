@@ -32,6 +32,9 @@ const LOGIN_LIMIT: Duration = Duration::from_secs(10);
 const FRAME_LIMIT: Duration = Duration::from_secs(60);
 const IDLE_LIMIT: Duration = Duration::from_secs(600);
 const WRITE_LIMIT: Duration = Duration::from_secs(60);
+/// The silence after which a connection's producers are closed. The protocol has no keep-alive, so its
+/// client may be gone.
+const WRITERS_LIMIT: Duration = Duration::from_secs(30);
 /// The time that running requests have after the end of their connection, so that a change is not cut short.
 const DRAIN_LIMIT: Duration = Duration::from_secs(30);
 
@@ -196,6 +199,9 @@ impl Requests {
         }
         self.buffer.shrink();
         self.writers.forget_closed();
+        if self.running.is_empty() && now >= self.answered_at.unwrap_or(since) + WRITERS_LIMIT {
+            self.writers = Writers::default();
+        }
         self.connection.partitions.lock().retain(|_, partition| !partition.is_closed());
         let deadline = match self.answered_at {
             None if self.connection.principal().is_none() => return Ok(now >= since + LOGIN_LIMIT),

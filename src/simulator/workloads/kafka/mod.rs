@@ -11,7 +11,7 @@ mod reconciled;
 
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, try_join};
 
 use super::{SessionError, WorkloadContext};
 use crate::kafka_protocol::ErrorCode;
@@ -103,8 +103,8 @@ impl KafkaStep {
         let work: Session<'_> = match self {
             Self::Create => Box::pin(create(&context)),
             Self::Rejoin => Box::pin(async {
-                classic::take_part(&context, Stay::UntilAlone).await?;
-                reconciled::take_part(&context, Stay::UntilAlone).await
+                let classic = classic::take_part(&context, Stay::UntilAlone);
+                try_join(classic, reconciled::take_part(&context, Stay::UntilAlone)).await.map(drop)
             }),
             Self::Wake => Box::pin(reader::await_write(&context)),
             Self::CopyRest => Box::pin(async {
@@ -143,5 +143,5 @@ async fn create(context: &WorkloadContext) -> Result<(), SessionError> {
     for group in [classic::GROUP, reconciled::GROUP] {
         offsets::create_group(context, group).await?;
     }
-    Ok(())
+    reconciled::shorten_sessions(context).await
 }

@@ -1,12 +1,26 @@
 //! A member of a group whose coordinator assigns the partitions (KIP-848).
 
-use super::link::{Link, TOPIC, ok, pause};
+use super::link::{Link, TOPIC, ok, only, pause};
 use super::offsets::{Member, Stay};
 use crate::kafka_protocol::ErrorCode;
 use crate::kafka_protocol::messages::consumer_group_heartbeat::{Request, TopicPartitions};
+use crate::kafka_protocol::messages::incremental_alter_configs as configs;
 use crate::simulator::workloads::{SessionError, WorkloadContext};
 
 pub(super) const GROUP: &str = "reconciled";
+
+/// Lets sessions end within the time of a fault.
+pub(super) async fn shorten_sessions(context: &WorkloadContext) -> Result<(), SessionError> {
+    const GROUPS: i8 = 32;
+    let (name, value) = ("consumer.session.timeout.ms".to_owned(), Some("6000".to_owned()));
+    let resources = vec![configs::AlterConfigsResource {
+        resource_type: GROUPS,
+        resource_name: GROUP.to_owned(),
+        configs: vec![configs::AlterableConfig { name, value, config_operation: 0 }],
+    }];
+    let request = configs::Request { resources, validate_only: false };
+    ok(only(Link::to_any(context).await?.call(1, &request).await?.responses)?.error_code)
+}
 
 /// Joins the group and stays a member, over any number of connections.
 pub(super) async fn take_part(context: &WorkloadContext, stay: Stay) -> Result<(), SessionError> {
