@@ -10,12 +10,19 @@ use super::open::open_in;
 use super::record::TopicRecord;
 use super::shared::{BrokerContext, LedgerEvent, LedgerEvents, Shared};
 use crate::broker::bundle_log::Share;
-use crate::domain::TopicName;
+use crate::domain::{EntryId, LedgerId, TopicName};
+use crate::ledger::{WriterEnd, WriterEvents};
 use crate::metadata::Expect;
 use crate::{in_state, reached};
 
 /// The receiver of events of a topic that is opened only to be imported.
 struct Unheard;
+
+impl WriterEvents for Unheard {
+    fn confirmed(&self, _ledger: LedgerId, _up_to: EntryId) {}
+
+    fn ended(&self, _ledger: LedgerId, _last_confirmed: EntryId, _reason: WriterEnd) {}
+}
 
 impl LedgerEvents for Unheard {
     fn send(&self, _event: LedgerEvent) {}

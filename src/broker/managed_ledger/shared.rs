@@ -62,20 +62,10 @@ pub(in crate::broker) enum LedgerEvent {
     TokenRaised(u64, oneshot::Sender<u64>),
 }
 
-/// The receiver of events. They are dropped once the topic has ended.
+/// The receiver of events. They are dropped once the topic has ended. Ledger ids are never reused, so late
+/// events of a former ledger are recognized.
 pub(in crate::broker) trait LedgerEvents: WriterEvents {
     fn send(&self, event: LedgerEvent);
-}
-
-/// Ledger ids are never reused, so late events of a former ledger are recognized.
-impl<T: LedgerEvents + Send + Sync> WriterEvents for T {
-    fn confirmed(&self, ledger: LedgerId, up_to: EntryId) {
-        self.send(LedgerEvent::Confirmed(ledger, up_to));
-    }
-
-    fn ended(&self, ledger: LedgerId, _last_confirmed: EntryId, reason: WriterEnd) {
-        self.send(LedgerEvent::WriterEnded(ledger, reason));
-    }
 }
 
 /// Lock order: cursors, chain, one cursor or compaction, the topic's state.

@@ -9,8 +9,9 @@ use super::{BrokerContext, Home, TailCache};
 use super::{LedgerEvent, LedgerEvents};
 use crate::broker::quota::Quotas;
 use crate::broker::{BrokerConfig, PolicyStore};
+use crate::domain::{EntryId, LedgerId};
 use crate::ledger::testing::{FakeBookies, FakeMetadata};
-use crate::ledger::{LedgerClient, LedgerConfig, Quorum};
+use crate::ledger::{LedgerClient, LedgerConfig, Quorum, WriterEnd, WriterEvents};
 use crate::metadata::Metadata;
 use crate::runtime::Runtime;
 use crate::runtime::interleaved::runtime;
@@ -75,6 +76,16 @@ pub(in crate::broker) fn listener(
 }
 
 struct Listener(Box<dyn Fn(LedgerEvent) + Send + Sync>);
+
+impl WriterEvents for Listener {
+    fn confirmed(&self, ledger: LedgerId, up_to: EntryId) {
+        self.send(LedgerEvent::Confirmed(ledger, up_to));
+    }
+
+    fn ended(&self, ledger: LedgerId, _last_confirmed: EntryId, reason: WriterEnd) {
+        self.send(LedgerEvent::WriterEnded(ledger, reason));
+    }
+}
 
 impl LedgerEvents for Listener {
     fn send(&self, event: LedgerEvent) {

@@ -2,6 +2,7 @@
 //! its confirmation are executed by their sender if the topic is idle, because waking a task for each
 //! of them would cost more than the work itself when many topics get a few messages each.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use futures_util::future::FutureExt;
@@ -9,9 +10,14 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 
 use super::command::Command;
 use super::handle::Executor;
-use super::job::Job;
+use super::job::{Finished, Job};
+use super::load::dispatch_options;
+use super::message_rules::MessageRules;
 use super::task::TopicTask;
+use crate::broker::dispatch::Event;
 use crate::broker::managed_ledger::{LedgerEvent, LedgerEvents};
+use crate::domain::{EntryId, LedgerId};
+use crate::ledger::{WriterEnd, WriterEvents};
 use crate::runtime::{Mailbox, MailboxSender, Mutex};
 
 /// Finished jobs handled in one turn.
@@ -96,16 +102,69 @@ impl Executor for Inbox {
     }
 }
 
-/// Makes the inbox the `WriterEvents` of the topic's ledgers.
-///
-/// Not bounded here: confirmations belong to entries admitted under the topic's limit, and the other
-/// events are rare.
+/// Not bounded here: confirmations belong to entries admitted under the topic's limit.
+impl WriterEvents for Inbox {
+    fn confirmed(&self, ledger: LedgerId, up_to: EntryId) {
+        self.execute(Command::Ledger(LedgerEvent::Confirmed(ledger, up_to)));
+    }
+
+    fn ended(&self, ledger: LedgerId, _last_confirmed: EntryId, reason: WriterEnd) {
+        self.send(LedgerEvent::WriterEnded(ledger, reason));
+    }
+}
+
+/// Not bounded here: these events are rare.
 impl LedgerEvents for Inbox {
     fn send(&self, event: LedgerEvent) {
-        match event {
-            LedgerEvent::Confirmed(..) => self.execute(Command::Ledger(event)),
-            _ => self.mailbox.execute(Command::Ledger(event)),
+        self.mailbox.execute(Command::Ledger(event));
+    }
+}
+
+impl TopicTask {
+    fn begin_turn(&mut self) {
+        self.now = self.runtime.clock.now();
+        self.wall = self.runtime.clock.wall();
+        if self.policies.refresh() {
+            self.apply_rates();
+            MessageRules::of(&self.policies, &self.shared.name)
+                .dismiss_refused(&mut self.producers);
+            let options = dispatch_options(&self.config, &self.policies, &self.shared.name);
+            self.drive_all(&Event::Options(options));
+            self.follow_deduplication_policy();
         }
+    }
+
+    /// Performs a turn on the topic's task: handles commands and the results of jobs, then
+    /// everything that is due.
+    fn turn(&mut self, commands: VecDeque<Command>, finished: Vec<Finished>) {
+        self.begin_turn();
+        for command in commands {
+            self.execute(command);
+        }
+        for done in finished {
+            self.finish(done);
+        }
+        self.end_turn();
+        if std::mem::take(&mut self.has_new_data) {
+            let end = self.ledger.visible_end();
+            self.drive_all(&Event::NewData { end });
+        }
+        if self.now >= self.wake_at {
+            self.on_time();
+        }
+    }
+
+    /// Executes a publish or its confirmation on the task of its sender. Returns whether the topic's own task must
+    /// continue: it starts jobs, serves consumers and keeps the time.
+    fn short_turn(&mut self, command: Command) -> bool {
+        self.begin_turn();
+        self.write(command);
+        self.end_turn();
+        self.ended
+            || self.has_new_data
+            || !self.jobs.is_empty()
+            || self.appender.next_deadline().is_some_and(|due| due < self.wake_at)
+            || self.next_release().is_some_and(|due| due < self.wake_at)
     }
 }
 

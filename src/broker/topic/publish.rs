@@ -35,19 +35,6 @@ impl Producer {
 }
 
 impl TopicTask {
-    /// Executes a publish or its confirmation on the task of its sender. Returns whether the topic's own task must
-    /// continue: it starts jobs, serves consumers and keeps the time.
-    pub(super) fn short_turn(&mut self, command: Command) -> bool {
-        self.begin_turn();
-        self.write(command);
-        self.end_turn();
-        self.ended
-            || self.has_new_data
-            || !self.jobs.is_empty()
-            || self.appender.next_deadline().is_some_and(|due| due < self.wake_at)
-            || self.next_release().is_some_and(|due| due < self.wake_at)
-    }
-
     /// Executes a publish, or an event of the ledger such as a confirmation.
     pub(super) fn write(&mut self, command: Command) {
         match command {

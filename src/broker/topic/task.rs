@@ -1,6 +1,6 @@
 //! The state of a topic and its turns. `inbox.rs` runs them.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,15 +11,12 @@ use super::delays::Delays;
 use super::handle::TopicShared;
 use super::idempotence::Idempotence;
 use super::job::{Finished, Job};
-use super::load::dispatch_options;
-use super::message_rules::MessageRules;
 use super::producers::{ProducerNames, Producers};
 use super::read::PendingReads;
 use super::storing::Storing;
 use super::transactions::Transactions;
 use super::waiting::Throttle;
 use crate::broker::config::BrokerConfig;
-use crate::broker::dispatch::Event;
 use crate::broker::error::BrokerError;
 use crate::broker::managed_ledger::machine::NewEntry;
 use crate::broker::managed_ledger::{Appender, BrokerContext, ManagedLedger};
@@ -183,39 +180,6 @@ impl TopicTask {
         self.producers.prefetch();
     }
 
-    pub(super) fn begin_turn(&mut self) {
-        self.now = self.runtime.clock.now();
-        self.wall = self.runtime.clock.wall();
-        if self.policies.refresh() {
-            self.apply_rates();
-            MessageRules::of(&self.policies, &self.shared.name)
-                .dismiss_refused(&mut self.producers);
-            let options = dispatch_options(&self.config, &self.policies, &self.shared.name);
-            self.drive_all(&Event::Options(options));
-            self.follow_deduplication_policy();
-        }
-    }
-
-    /// Performs a turn on the topic's task: handles commands and the results of jobs, then
-    /// everything that is due.
-    pub(super) fn turn(&mut self, commands: VecDeque<Command>, finished: Vec<Finished>) {
-        self.begin_turn();
-        for command in commands {
-            self.execute(command);
-        }
-        for done in finished {
-            self.finish(done);
-        }
-        self.end_turn();
-        if std::mem::take(&mut self.has_new_data) {
-            let end = self.ledger.visible_end();
-            self.drive_all(&Event::NewData { end });
-        }
-        if self.now >= self.wake_at {
-            self.on_time();
-        }
-    }
-
     pub(super) fn next_deadline(&self) -> Instant {
         let subscriptions = self.subscriptions.values();
         let due = subscriptions.flat_map(|one| one.retry_at.into_iter().chain(one.expires_at));
@@ -296,7 +260,7 @@ impl TopicTask {
         }
     }
 
-    fn finish(&mut self, done: Finished) {
+    pub(super) fn finish(&mut self, done: Finished) {
         match done {
             Finished::Nothing => {}
             Finished::Read { subscription, id, result } => {
@@ -326,7 +290,7 @@ impl TopicTask {
         }
     }
 
-    fn on_time(&mut self) {
+    pub(super) fn on_time(&mut self) {
         if self.closing.is_some() || self.ended {
             // Only the close is pending now.
             self.trim_at = self.now + self.config.trim_interval.max(Duration::from_secs(1));
