@@ -26,11 +26,13 @@ pub(in crate::broker) struct GroupCoordinators {
     pub(super) count: OnceCell<u32>,
 }
 
+/// A request that waits for its answer, and for the number of entries that must be stored first.
+type Reply = oneshot::Sender<(Result<Answer, ErrorCode>, u64)>;
+
 struct State {
     machine: Machine,
     log: CoordinatorLog,
-    /// Requests that wait. Each gets its answer with the number of entries that must be stored first.
-    waiting: BTreeMap<Ticket, oneshot::Sender<(Result<Answer, ErrorCode>, u64)>>,
+    waiting: BTreeMap<Ticket, Reply>,
     tickets: Ticket,
     /// The time until which the coordinator's task sleeps.
     wakes_at: Instant,
