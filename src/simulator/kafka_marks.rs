@@ -1,10 +1,10 @@
 //! The coverage marks of Kafka's partitions and transactions; see `mark_list.rs`.
 
-use super::mark_list::{ListedMark, seeds};
+use super::mark_list::{ListedMark, seeds, unit};
 
 /// Sorted by name.
 pub(super) const KAFKA_MARKS: &[ListedMark] = &[
-    seeds(10_000, "kafka: a batch follows one that failed"),
+    unit("sequences::tests::the_repetition", "kafka: a batch follows one that failed"),
     seeds(100, "kafka: a batch was stored before"),
     seeds(100, "kafka: a fetch ends with offsets without records"),
     seeds(300, "kafka: a time-out has fenced a producer"),

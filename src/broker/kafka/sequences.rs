@@ -259,6 +259,8 @@ mod tests {
         let session = table.judge((KEY, 0), first, NOW).unwrap();
         let repeated = table.judge((KEY, 0), first, NOW).map(|_| 0);
         session.break_off();
+        let next = table.judge((KEY, 1), stamp(1, 0, 1), NOW);
+        assert_eq!(next.err(), Some(PublishError::SessionBroken));
         settle(&mut table, Err(PublishError::StorageUnavailable)).unwrap_err();
         assert_eq!(settle(&mut table, repeated), Err(PublishError::Repeated));
         assert_eq!(send(&mut table, first, 4), Ok(4));
