@@ -59,3 +59,6 @@ pub(in crate::broker) use result_writer::ResultWriter;
 pub use shared::BrokerContext;
 pub(in crate::broker) use shared::{LedgerEvent, LedgerEvents, PREFIX};
 pub use tail_cache::TailCache;
+
+// Part of the interface `LedgerEvents`.
+pub(in crate::broker) use crate::ledger::{WriterEnd, WriterEvents};

@@ -15,9 +15,8 @@ use super::load::dispatch_options;
 use super::message_rules::MessageRules;
 use super::task::TopicTask;
 use crate::broker::dispatch::Event;
-use crate::broker::managed_ledger::{LedgerEvent, LedgerEvents};
+use crate::broker::managed_ledger::{LedgerEvent, LedgerEvents, WriterEnd, WriterEvents};
 use crate::domain::{EntryId, LedgerId};
-use crate::ledger::{WriterEnd, WriterEvents};
 use crate::runtime::{Mailbox, MailboxSender, Mutex};
 
 /// Finished jobs handled in one turn.
