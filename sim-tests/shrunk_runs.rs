@@ -32,3 +32,12 @@ fn seed_2528_and_subscription_repeats_nothing() {
         r#"{"seed":2528,"topology":"swarm","profile":"swarm","omit":{"strikes":[9,15],"idle":["damage","registers","features"],"faults_ms":20626,"timing":4,"receiver_queue":2,"ledger_entries":2,"register_clients":1,"messages":106,"sends":{"2":[[53,54],[81,87],[94,95],[99,106]]},"register_calls":0}}"#,
     );
 }
+
+/// P6 broken (liveness): a member is not replaced 120s after the heal. The leader took snapshots faster
+/// than it sent one. It fails with the planted bug M-outrun.
+#[test]
+fn seed_2462_and_liveness() {
+    keeps_every_promise(
+        r#"{"seed":2462,"topology":"swarm","profile":"swarm","omit":{"idle":["rewind","damage","registers","ledgers","join","streams","keys","tables","transfers","guests","features"]}}"#,
+    );
+}

@@ -36,6 +36,8 @@ pub(super) struct Progress {
     pub(super) active: bool,
     /// The newest read round this member answered.
     pub(super) round: u64,
+    /// The last snapshot that it got from this leader.
+    pub(super) installed: Option<Index>,
 }
 
 impl Progress {
@@ -47,6 +49,7 @@ impl Progress {
             state: ProgressState::Probe { waiting: false },
             active: false,
             round: 0,
+            installed: None,
         }
     }
 

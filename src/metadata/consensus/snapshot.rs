@@ -1,7 +1,7 @@
 //! Snapshots: discarding the log that a snapshot covers, and sending the snapshot to members that
 //! need discarded entries, one part at a time.
 
-use super::machine::Receiving;
+use super::machine::{Part, Receiving};
 use super::progress::ProgressState;
 use super::{Body, Effect, Entry, Index, Log, Machine, MemberId, SnapshotMark, SnapshotPart};
 use crate::{invariant, reached};
@@ -21,6 +21,17 @@ impl Machine {
         let term = self.log.term(index)?;
         let membership = self.log.membership_at(index).clone();
         Some(SnapshotMark { index, term, membership })
+    }
+
+    /// Returns whether a member is receiving the snapshot or the entries after it. A newer snapshot would
+    /// make it begin again.
+    pub fn is_snapshot_in_use(&self) -> bool {
+        let Part::Leader(leading) = &self.part else { return false };
+        let current = self.log.snapshot().index;
+        leading.progress.values().any(|progress| match progress.state {
+            ProgressState::Snapshot { index, offset } => index == current && offset > 0,
+            _ => progress.installed == Some(current) && progress.matched < self.commit,
+        })
     }
 
     pub(super) fn begin_snapshot(&mut self, to: MemberId) {
@@ -73,6 +84,7 @@ impl Machine {
             return;
         }
         if done {
+            progress.installed = Some(answered);
             progress.matched = progress.matched.max(answered);
             let next = progress.matched + 1;
             progress.probe(next);

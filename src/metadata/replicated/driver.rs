@@ -222,9 +222,7 @@ impl Driver {
             }
             self.perform(effects).await?;
             self.publish();
-            if self.storage.log_bytes()
-                > self.config.limits.log_bytes.max(self.storage.snapshot_bytes())
-            {
+            if self.is_snapshot_due() {
                 self.take_snapshot().await?;
             }
         }

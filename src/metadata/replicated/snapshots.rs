@@ -7,7 +7,16 @@ use crate::metadata::consensus::{
 };
 use crate::{in_state, reached};
 
+/// The factor by which the log may exceed its limit while a member catches up. A slower one begins again.
+const CATCH_UP_FACTOR: u64 = 4;
+
 impl Driver {
+    pub(super) fn is_snapshot_due(&self) -> bool {
+        let limit = self.config.limits.log_bytes.max(self.storage.snapshot_bytes());
+        let bytes = self.storage.log_bytes();
+        bytes > limit && (bytes / CATCH_UP_FACTOR > limit || !self.machine.is_snapshot_in_use())
+    }
+
     /// Writes a snapshot of the applied state and starts a new log, which keeps some entries before
     /// the snapshot for members that are slightly behind.
     pub(super) async fn take_snapshot(&mut self) -> Result<(), String> {
