@@ -133,7 +133,7 @@ impl TopicTask {
     /// that has happened to it: receipts, new data for consumers, rollover, the loss of the topic.
     pub(super) fn write_log(&mut self) {
         if !self.batch.is_empty() && !self.awaits_idempotence() {
-            // Only entries in transactions and Kafka's batches may wait or be refused here.
+            // Without transactions (`transact.rs`) and Kafka's batches (`sequence.rs`), all pass unchanged.
             let mut entries = self.take_batch();
             self.judge_sequences(&mut entries);
             self.storing.begin(entries.len(), self.now);
