@@ -8,34 +8,52 @@ use tokio::sync::oneshot;
 use crate::broker::kafka::BatchRules;
 use crate::broker::{
     AppendTerms, BrokerError, CloseReason, ConnectionInfo, Producer, ProducerOptions, ProducerSink,
-    Publish, PublishOutcome, Topic,
+    Publish, PublishError, PublishOutcome, Topic,
 };
 use crate::domain::{EntryAttributes, TransactionId, WallTime};
 use crate::kafka_protocol::{Batch, ProducerEpoch};
 use crate::runtime::Mutex;
 
-/// The batches without outcome, in order; `None` once the producer is closed.
-struct Waiting(Mutex<Option<VecDeque<oneshot::Sender<PublishOutcome>>>>);
+/// A batch without outcome.
+struct Pending {
+    reply: oneshot::Sender<PublishOutcome>,
+    /// The id of a producer that the partition may not know yet, and the signal that it does.
+    newcomer: Option<(i64, oneshot::Sender<()>)>,
+}
 
-impl ProducerSink for Waiting {
+#[derive(Default)]
+struct State {
+    pending: VecDeque<Pending>,
+    is_closed: bool,
+    /// The id of the last idempotent producer that the partition has shown to know.
+    known: Option<i64>,
+}
+
+impl ProducerSink for Mutex<State> {
     fn published(&self, outcomes: Vec<PublishOutcome>) {
-        let mut waiting = self.0.lock();
+        let mut state = self.lock();
         for outcome in outcomes {
-            if let Some(reply) = waiting.as_mut().and_then(VecDeque::pop_front) {
-                // The request may have timed out.
-                let _ = reply.send(outcome);
+            let Some(Pending { reply, newcomer }) = state.pending.pop_front() else { return };
+            if let Ok(_) | Err(PublishError::Duplicate | PublishError::OutOfSequence { .. }) =
+                outcome.result
+                && let Some((id, known)) = newcomer
+            {
+                state.known = Some(id);
+                let _ = known.send(());
             }
+            // The request may have timed out.
+            let _ = reply.send(outcome);
         }
     }
 
     fn closed(&self, _reason: CloseReason) {
-        *self.0.lock() = None;
+        *self.lock() = State { is_closed: true, ..State::default() };
     }
 }
 
 pub(super) struct PartitionWriter {
     producer: Producer,
-    waiting: Arc<Waiting>,
+    state: Arc<Mutex<State>>,
     batches: u64,
     pub(super) rules: BatchRules,
     /// The last transaction that the partition was added to by a write, which has that epoch to itself.
@@ -44,27 +62,35 @@ pub(super) struct PartitionWriter {
 
 impl PartitionWriter {
     pub(super) async fn open(topic: &Topic, client: ConnectionInfo) -> Result<Self, BrokerError> {
-        let waiting = Arc::new(Waiting(Mutex::new(Some(VecDeque::new()))));
-        let sink: Arc<Waiting> = Arc::clone(&waiting);
+        let state = Arc::new(Mutex::default());
+        let sink: Arc<Mutex<State>> = Arc::clone(&state);
         let producer = topic.add_producer(ProducerOptions::shared(0, client), sink).await?;
-        Ok(Self { producer, waiting, batches: 0, rules: BatchRules::default(), transaction: None })
+        Ok(Self { producer, state, batches: 0, rules: BatchRules::default(), transaction: None })
     }
 
     pub(super) fn is_open(&self) -> bool {
-        self.waiting.0.lock().is_some()
+        !self.state.lock().is_closed
     }
 
-    /// Appends a batch. If the sender of its outcome is dropped, the outcome is unknown.
+    /// Appends a batch. If the sender of its outcome is dropped, the outcome is unknown. If the partition may
+    /// not know the producer yet, also returns the signal that it does, which is dropped if the batch fails.
     pub(super) fn write(
         &mut self,
         batch: &Batch,
         transaction: Option<TransactionId>,
-    ) -> oneshot::Receiver<PublishOutcome> {
-        let (reply, outcome) = oneshot::channel();
-        match &mut *self.waiting.0.lock() {
-            Some(waiting) => waiting.push_back(reply),
-            None => return outcome,
+    ) -> (oneshot::Receiver<PublishOutcome>, Option<oneshot::Receiver<()>>) {
+        let ((reply, outcome), mut state) = (oneshot::channel(), self.state.lock());
+        let id = batch.header.producer.map(|producer| producer.id);
+        let newcomer = id.filter(|id| state.known != Some(*id)).map(|id| {
+            let (sender, known) = oneshot::channel();
+            ((id, sender), known)
+        });
+        let (newcomer, known) = newcomer.unzip();
+        if state.is_closed {
+            return (outcome, known);
         }
+        state.pending.push_back(Pending { reply, newcomer });
+        drop(state);
         self.batches += 1;
         self.producer.publish(vec![Publish {
             sequence_id: self.batches,
@@ -76,6 +102,6 @@ impl PartitionWriter {
             client_bytes: batch.stored.clone(),
             terms: AppendTerms::default(),
         }]);
-        outcome
+        (outcome, known)
     }
 }

@@ -58,6 +58,8 @@ mod sync_group;
 mod txn_offset_commit;
 
 #[cfg(test)]
+mod behaviour_tests;
+#[cfg(test)]
 mod tests;
 
 use std::sync::Arc;

@@ -19,6 +19,7 @@ use crate::frontend::kafka::partition_writer::PartitionWriter;
 use crate::frontend::kafka::refusal::{Refusal, fenced_as_epoch};
 use crate::kafka_protocol::messages::produce::*;
 use crate::kafka_protocol::{Batch, BatchHeader, Compression, ErrorCode, ProducerEpoch};
+use crate::runtime::Clock;
 
 /// Partitions that one connection writes to; further ones are refused.
 const WRITERS_MAX: usize = 10_000;
@@ -32,13 +33,22 @@ const OVERTAKING_TIME: Duration = Duration::from_secs(2);
 const ZSTD_FROM: i16 = 7;
 const ADDS_FROM: i16 = 12;
 
+/// A partition: a checksum of its topic, and its index.
+type Place = (u32, i32);
+
+/// A batch of an idempotent producer that may not have reached its partition.
+struct Doubt {
+    batch: BatchHeader,
+    since: Instant,
+    /// The signal that the partition knows the producer; `None` once the batch has failed.
+    known: Option<oneshot::Receiver<()>>,
+}
+
 /// The writing side of a connection.
 #[derive(Default)]
 pub(in crate::frontend::kafka) struct Writers {
     open: BTreeMap<TopicName, PartitionWriter>,
-    /// Batches of idempotent producers that were refused before they reached their partition, which is
-    /// identified by a checksum.
-    refused: BTreeMap<(u32, i32), (BatchHeader, Instant)>,
+    doubts: BTreeMap<Place, Doubt>,
 }
 
 impl Writers {
@@ -67,23 +77,31 @@ impl Writers {
     }
 
     /// Returns whether a batch follows one that the client will send again. A partition that does not know
-    /// the producer yet would store it first.
-    fn overtakes(&mut self, place: (u32, i32), batch: &BatchHeader, now: Instant) -> bool {
-        let Some((refused, at)) = self.refused.get(&place) else { return false };
-        let overtakes = refused.producer == batch.producer
-            && refused.base_sequence < batch.base_sequence
-            && now.since(*at) < OVERTAKING_TIME;
+    /// the producer yet would store it first, so a producer's second batch waits for the outcome of its first.
+    async fn overtakes(&mut self, place: Place, batch: &BatchHeader, clock: &Clock) -> bool {
+        let Some(doubt) = self.doubts.get_mut(&place) else { return false };
+        let mut follows = doubt.batch.producer == batch.producer
+            && doubt.batch.base_sequence < batch.base_sequence;
+        if follows && let Some(known) = &mut doubt.known {
+            match clock.timeout((doubt.since + TIMEOUT_MIN).since(clock.now()), known).await {
+                Ok(Ok(())) => follows = false,
+                Ok(Err(_)) => (doubt.since, doubt.known) = (clock.now(), None),
+                Err(_) => return true,
+            }
+        }
+        let overtakes = follows && clock.now().since(doubt.since) < OVERTAKING_TIME;
         if !overtakes {
-            self.refused.remove(&place);
+            self.doubts.remove(&place);
         }
         overtakes
     }
 
-    fn note_refused(&mut self, place: (u32, i32), batch: BatchHeader, now: Instant) {
-        if self.refused.len() >= WRITERS_MAX {
-            self.refused.clear();
+    fn note(&mut self, place: Place, doubt: Doubt) {
+        if self.doubts.len() >= WRITERS_MAX {
+            self.doubts.clear();
         }
-        self.refused.entry(place).or_insert((batch, now)).1 = now;
+        let since = doubt.since;
+        self.doubts.entry(place).or_insert(doubt).since = since;
     }
 }
 
@@ -118,19 +136,19 @@ pub(super) async fn append(call: &Call, mut request: Request, writers: &mut Writ
     };
     let id = request.transactional_id.as_deref();
     let mut transaction = Transaction { id, partitions: &partitions, found: None };
-    let mut results = Vec::with_capacity(keys.len());
+    let (mut results, clock) = (Vec::with_capacity(keys.len()), &call.runtime.clock);
     for (partition, (place, set)) in partitions.iter().zip(sets) {
         let header = BatchHeader::of_set(&set).unwrap_or_default();
-        if writers.overtakes(place, &header, call.runtime.clock.now()) && partition.is_ok() {
+        if writers.overtakes(place, &header, clock).await && partition.is_ok() {
             results.push(Err(PublishError::SessionBroken.into()));
             continue;
         }
         let result = match partition {
-            Ok(partition) => write(call, partition, set, writers, &mut transaction).await,
+            Ok(partition) => write(call, partition, (place, set), writers, &mut transaction).await,
             Err(refusal) => Err(refusal.clone()),
         };
         if header.producer.is_some() && result.as_ref().is_err_and(is_transient) {
-            writers.note_refused(place, header, call.runtime.clock.now());
+            writers.note(place, Doubt { batch: header, since: clock.now(), known: None });
         }
         results.push(result.map_err(|refusal| refusal.at(results.len())));
         if header.compression != Compression::None {
@@ -167,7 +185,7 @@ fn check(call: &Call, rules: &BatchRules, set: Bytes) -> Result<Batch, Refusal> 
 async fn write(
     call: &Call,
     partition: &Partition,
-    set: Bytes,
+    (place, set): (Place, Bytes),
     writers: &mut Writers,
     transaction: &mut Transaction<'_>,
 ) -> Result<Written, Refusal> {
@@ -186,7 +204,11 @@ async fn write(
         }
     };
     let log_append_time = header.has_append_time.then_some(header.max_timestamp);
-    Ok(Written { partition: partition.clone(), outcome: writer.write(&batch, id), log_append_time })
+    let (outcome, known) = writer.write(&batch, id);
+    if known.is_some() {
+        writers.note(place, Doubt { batch: header, since: call.runtime.clock.now(), known });
+    }
+    Ok(Written { partition: partition.clone(), outcome, log_append_time })
 }
 
 /// The transaction of a request. Its coordinator is asked once for all partitions.

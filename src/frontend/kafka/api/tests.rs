@@ -35,11 +35,15 @@ fn token(role: &str) -> String {
     SigningKey::parse(SECRET).unwrap().sign(None, &claims).unwrap()
 }
 
-struct Port(Arc<Shared>, Connections);
+pub(super) struct Port(Arc<Shared>, Connections);
 
 impl Port {
     /// Returns a port with a topic `t/n/x`. Role `owner` administers its tenant, and `other` the port's.
     async fn new() -> Self {
+        Self::with(BrokerConfig::default()).await
+    }
+
+    pub(super) async fn with(limits: BrokerConfig) -> Self {
         let runtime = real::runtime();
         let key = std::env::temp_dir().join(format!("seawall-kafka-{}.key", runtime.random.next()));
         std::fs::write(&key, SECRET).unwrap();
@@ -59,12 +63,8 @@ impl Port {
             Arc::new(FakeBookies::new(1)),
             LedgerConfig::default(),
         );
-        let broker = Broker::new(
-            runtime.clone(),
-            metadata,
-            ledgers,
-            BrokerConfig { gate, ..Default::default() },
-        );
+        let broker =
+            Broker::new(runtime.clone(), metadata, ledgers, BrokerConfig { gate, ..limits });
         broker.own_everything();
         let of =
             |role: &str| Tenant { admin_roles: [role.to_owned()].into(), ..Default::default() };
@@ -96,7 +96,7 @@ impl Port {
         }
     }
 
-    async fn call_of(&self, role: &str) -> Call {
+    pub(super) async fn call_of(&self, role: &str) -> Call {
         let connection = self.connect().await;
         assert!(log_in(&connection, &token(role)).await);
         call(&connection)
