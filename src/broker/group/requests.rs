@@ -115,7 +115,8 @@ impl Broker {
             code => code,
         })?;
         let (answer, appended) = coordinator.ask(true, |machine, at| {
-            machine.check_open(id, ends)?;
+            // The retry asks the other coordinator, which knows whether the producer is fenced.
+            machine.check_open(id, ends).map_err(|_| ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)?;
             machine.step(name, at, |group| group.commit(sender, offsets, Some(id)))
         });
         coordinator.stored(appended).await.and(answer)

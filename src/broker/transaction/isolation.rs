@@ -44,6 +44,9 @@ pub struct Isolation {
 }
 
 impl Isolation {
+    /// The reason to refuse a late message.
+    pub const ENDED: &str = "the transaction has ended";
+
     pub fn counts(&self) -> TransactionCounts {
         let Self { committed, aborted, .. } = *self;
         TransactionCounts { open: self.open.len() as u64, committed, aborted }
@@ -52,7 +55,7 @@ impl Isolation {
     /// Returns the reason to refuse a message of a transaction, if there is one.
     pub fn refusal(&self, id: TransactionId) -> Option<&'static str> {
         if self.ended.contains(&id) {
-            Some("the transaction has ended")
+            Some(Self::ENDED)
         } else if self.open_entries >= OPEN_ENTRIES_MAX {
             Some("too many messages of the topic are in open transactions")
         } else if self.open.contains_key(&id) {

@@ -27,6 +27,8 @@ struct State {
     is_closed: bool,
     /// The id of the last idempotent producer that the partition has shown to know.
     known: Option<i64>,
+    /// The last transaction that the partition was added to by a write, until it refuses one.
+    transaction: Option<(ProducerEpoch, TransactionId)>,
 }
 
 impl ProducerSink for Mutex<State> {
@@ -40,6 +42,9 @@ impl ProducerSink for Mutex<State> {
             {
                 state.known = Some(id);
                 let _ = known.send(());
+            }
+            if let Err(PublishError::TransactionRefused(_)) = outcome.result {
+                state.transaction = None;
             }
             // The request may have timed out.
             let _ = reply.send(outcome);
@@ -56,8 +61,6 @@ pub(super) struct PartitionWriter {
     state: Arc<Mutex<State>>,
     batches: u64,
     pub(super) rules: BatchRules,
-    /// The last transaction that the partition was added to by a write, which has that epoch to itself.
-    pub(super) transaction: Option<(ProducerEpoch, TransactionId)>,
 }
 
 impl PartitionWriter {
@@ -65,11 +68,19 @@ impl PartitionWriter {
         let state = Arc::new(Mutex::default());
         let sink: Arc<Mutex<State>> = Arc::clone(&state);
         let producer = topic.add_producer(ProducerOptions::shared(0, client), sink).await?;
-        Ok(Self { producer, state, batches: 0, rules: BatchRules::default(), transaction: None })
+        Ok(Self { producer, state, batches: 0, rules: BatchRules::default() })
     }
 
     pub(super) fn is_open(&self) -> bool {
         !self.state.lock().is_closed
+    }
+
+    pub(super) fn transaction(&self) -> Option<(ProducerEpoch, TransactionId)> {
+        self.state.lock().transaction
+    }
+
+    pub(super) fn set_transaction(&self, transaction: Option<(ProducerEpoch, TransactionId)>) {
+        self.state.lock().transaction = transaction;
     }
 
     /// Appends a batch. If the sender of its outcome is dropped, the outcome is unknown. If the partition may

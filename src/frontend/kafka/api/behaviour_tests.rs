@@ -1,5 +1,7 @@
 //! Sequences of requests that real clients send rarely, or not on demand.
 
+use std::time::Duration;
+
 use bytes::BytesMut;
 
 use super::tests::Port;
@@ -57,4 +59,21 @@ async fn no_batch_is_stored_before_a_first_one_that_failed() {
     assert_eq!(client.write(&[second]).await, [RETRY]);
     assert_eq!(client.write(&[first]).await, [stored(1)]);
     assert_eq!(client.write(&[second]).await, [stored(2)]);
+}
+
+#[tokio::test]
+async fn the_coordinator_judges_a_batch_behind_the_end_of_its_transaction() {
+    for (raises, judged) in [(true, (ErrorCode::INVALID_PRODUCER_EPOCH, -1)), (false, stored(2))] {
+        let mut client = Client::new(|_| {}).await;
+        let (broker, mut sender) =
+            (client.call.broker.clone(), client.call.transactor("x", -1, -1).unwrap());
+        sender.producer = broker.init_transactor(&sender, Duration::from_secs(600)).await.unwrap();
+        let producer = Some(sender.producer);
+        let first = BatchHeader { producer, is_transactional: true, ..BatchHeader::default() };
+        assert_eq!(client.write(&[first]).await, [stored(0)]);
+        broker.end_transaction_of(&sender, false, raises).await.unwrap();
+        let second = BatchHeader { base_sequence: 1, ..first };
+        assert_eq!(client.write(&[second]).await, [RETRY]);
+        assert_eq!(client.write(&[second]).await, [judged]);
+    }
 }

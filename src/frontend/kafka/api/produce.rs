@@ -193,13 +193,13 @@ async fn write(
     writer.rules.refresh(&call.broker, partition.topic.name());
     let batch = check(call, &writer.rules, set)?;
     let header = batch.header;
-    let id = match (header.producer.filter(|_| header.is_transactional), writer.transaction) {
+    let id = match (header.producer.filter(|_| header.is_transactional), writer.transaction()) {
         (None, _) => None,
         (Some(producer), Some((known, id))) if producer == known => Some(id),
         (Some(producer), _) => {
             let id = Box::pin(transaction.of(call, producer)).await?;
             // Older producers keep their epoch, so their coordinator is asked each time.
-            writer.transaction = (call.version() >= ADDS_FROM).then_some((producer, id));
+            writer.set_transaction((call.version() >= ADDS_FROM).then_some((producer, id)));
             Some(id)
         }
     };
