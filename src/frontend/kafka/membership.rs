@@ -6,11 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use regex::RegexBuilder;
-
 use super::connection::{Attention, Call, Connection};
 use super::fetch_session::TopicKey;
 use super::lookups::Lookups;
+use super::pattern;
 use super::rights::Object;
 use crate::access::Operation;
 use crate::broker::group::{
@@ -21,9 +20,8 @@ use crate::kafka_protocol::ErrorCode;
 
 /// Groups that learn of the end of one connection. The members of further ones just time out.
 const GROUPS_MAX: usize = 16;
-/// Topics that a member names, and the memory of its compiled pattern. More is refused.
+/// Topics that a member names; more are refused.
 const NAMES_MAX: usize = 10_000;
-const PATTERN_BYTES_MAX: usize = 256 << 10;
 /// The time for which members share one list of topics, and for which a heartbeat waits for metadata.
 const LIST_AGE: Duration = Duration::from_secs(2);
 const LOOKUP_LIMIT: Duration = Duration::from_secs(5);
@@ -142,9 +140,7 @@ impl Call {
             found.insert(topic.id, TopicShape { name, end });
         };
         if !interest.pattern.is_empty() {
-            let mut pattern = RegexBuilder::new(&format!("^(?:{})$", interest.pattern));
-            let pattern = pattern.size_limit(PATTERN_BYTES_MAX).build();
-            let pattern = pattern.map_err(|_| ErrorCode::INVALID_REGULAR_EXPRESSION)?;
+            let pattern = pattern::compile(&interest.pattern)?;
             let (asked_at, mut listed) = (self.runtime.clock.now(), self.listed.lock().await);
             if listed.as_ref().is_none_or(|(at, _)| *at + age <= asked_at) {
                 let now = self.runtime.clock.now();

@@ -12,6 +12,7 @@ mod lookups;
 mod membership;
 mod metrics;
 mod partition_writer;
+mod pattern;
 mod refusal;
 mod rights;
 mod sasl;

@@ -2,15 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use regex::RegexBuilder;
-
 use super::describe_transactions::{state, visible};
 use crate::frontend::kafka::connection::Call;
+use crate::frontend::kafka::pattern::compile;
 use crate::kafka_protocol::ErrorCode;
 use crate::kafka_protocol::messages::list_transactions::*;
 
-/// The memory of a compiled pattern; a larger one is refused.
-const PATTERN_BYTES_MAX: usize = 256 << 10;
 const STATES: [&str; 8] = [
     "Empty",
     "Ongoing",
@@ -30,10 +27,7 @@ pub(super) async fn handle(call: &Call, request: Request) -> Response {
 
 async fn list(call: &Call, request: Request) -> Result<Response, ErrorCode> {
     let pattern = request.transactional_id_pattern.filter(|pattern| !pattern.is_empty());
-    let compile =
-        |text| RegexBuilder::new(&format!("^(?:{text})$")).size_limit(PATTERN_BYTES_MAX).build();
-    let pattern =
-        pattern.map(compile).transpose().map_err(|_| ErrorCode::INVALID_REGULAR_EXPRESSION)?;
+    let pattern = pattern.as_deref().map(compile).transpose()?;
     let states = BTreeSet::from_iter(request.state_filters);
     let producers = BTreeSet::from_iter(request.producer_id_filters);
     let (mut response, now) = (Response::default(), call.runtime.clock.wall());
