@@ -26,6 +26,9 @@ pub(super) struct PartitionedRecord {
     /// A random number that tells the topic from earlier ones of its name; 0 in records of older versions.
     #[serde(default)]
     pub(super) incarnation: u64,
+    /// True from the beginning of a deletion that removes the record last. No partition is created meanwhile.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_deleting: bool,
 }
 
 #[derive(Clone)]
@@ -80,7 +83,12 @@ impl Partitions {
         name: &TopicName,
         partitions: u32,
     ) -> Result<(), BrokerError> {
-        let record = PartitionedRecord { format: 1, partitions, incarnation: self.random.next() };
+        let record = PartitionedRecord {
+            format: 1,
+            partitions,
+            incarnation: self.random.next(),
+            is_deleting: false,
+        };
         let value = serde_json::to_vec(&record)
             .map_err(|error| BrokerError::Metadata(format!("record of {name}: {error}")))?;
         match self.metadata.put(&key(name), Bytes::from(value), Expect::Absent, None).await {
@@ -99,11 +107,23 @@ impl Partitions {
         before: u32,
         partitions: u32,
     ) -> Result<(), BrokerError> {
+        self.change(name, &|record| {
+            let is_unchanged = record.partitions == before && !record.is_deleting;
+            is_unchanged.then_some(PartitionedRecord { partitions, ..record })
+        })
+        .await
+    }
+
+    /// Replaces the record. Fails if it is missing or changed meanwhile, or if `change` returns `None`.
+    pub(super) async fn change(
+        &self,
+        name: &TopicName,
+        change: &(dyn Fn(PartitionedRecord) -> Option<PartitionedRecord> + Sync),
+    ) -> Result<(), BrokerError> {
         let changed =
             || BrokerError::NotReady(format!("the partitions of {name} are being changed"));
         let found = self.metadata.get(&key(name)).await?.ok_or_else(changed)?;
-        let record = self.get(name).await?.filter(|record| record.partitions == before);
-        let record = PartitionedRecord { partitions, ..record.ok_or_else(changed)? };
+        let record = self.get(name).await?.and_then(change).ok_or_else(changed)?;
         let value = serde_json::to_vec(&record)
             .map_err(|error| BrokerError::Metadata(format!("record of {name}: {error}")))?;
         let expect = Expect::Version(found.version);

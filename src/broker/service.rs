@@ -298,14 +298,15 @@ impl Broker {
     }
 
     /// Fails for a partitioned topic itself, which stores nothing, and for partitions beyond its
-    /// count. Returns whether the topic is a partition of an existing topic.
+    /// count or during its deletion. Returns whether the topic is a partition of an existing topic.
     async fn check_partitioning(&self, name: &TopicName) -> Result<bool, BrokerError> {
-        let count = self.partitions.count(&name.partitioned()).await?;
-        match (name.partition(), count) {
+        let record = self.partitions.get(&name.partitioned()).await?;
+        let is_deleting = record.is_some_and(|record| record.is_deleting);
+        match (name.partition(), record.map(|record| record.partitions)) {
             (None, Some(count)) => Err(BrokerError::NotAllowed(format!(
                 "{name} is partitioned: use one of its {count} partitions"
             ))),
-            (Some(index), Some(count)) if index >= count => {
+            (Some(index), Some(count)) if index >= count || is_deleting => {
                 Err(BrokerError::TopicNotFound(name.clone()))
             }
             (_, count) => Ok(count.is_some()),

@@ -62,7 +62,11 @@ impl Broker {
         let topic = match self.topic(name, false).await {
             // The creation of its topic has not come so far.
             Err(BrokerError::TopicNotFound(_))
-                if self.partitions.count(&name.partitioned()).await?.is_some() =>
+                if self
+                    .partitions
+                    .get(&name.partitioned())
+                    .await?
+                    .is_some_and(|one| !one.is_deleting) =>
             {
                 self.topic(name, true).await?
             }

@@ -1,15 +1,20 @@
 //! Topics with their ids and leaders. A topic without partitions counts as one with a single partition.
 
-use std::collections::BTreeSet;
+use std::time::Duration;
 
 use crate::broker::error::BrokerError;
 use crate::broker::ownership::{BrokerAddresses, Bundle, Leader};
 use crate::broker::partitions::PartitionedRecord;
 use crate::broker::peer_call::PeerCall;
+use crate::broker::policies::PolicyLevel;
 use crate::broker::service::Broker;
 use crate::broker::transaction::is_internal;
 use crate::domain::{Domain, NamespaceName, TopicName};
 use crate::kafka_protocol::Uuid;
+
+/// Attempts to delete a partition, and the pause between them.
+const DELETIONS_MAX: u32 = 3;
+const DELETION_PAUSE: Duration = Duration::from_millis(50);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KafkaTopic {
@@ -96,25 +101,49 @@ impl Broker {
 
     /// Deletes a topic with its subscriptions, wherever its partitions are served.
     pub async fn delete_everywhere(&self, topic: &KafkaTopic) -> Result<(), BrokerError> {
-        let KafkaTopic { name, partitions, .. } = topic;
-        let all: BTreeSet<_> = (0..).map_while(|index| topic.partition(index)).collect();
-        // The record goes last: after a failure the client can ask again, and no new topic of this name
-        // finds old messages. The second round deletes what clients have made a broker create meanwhile.
-        for partition in &all {
-            self.delete_anywhere(partition).await?;
+        let name = &topic.name;
+        if !topic.is_partitioned {
+            return self.delete_partition(topic, name).await;
         }
-        if topic.is_partitioned {
-            let schemas = self.delete_partitioned(name, *partitions, &all, true).await?;
-            for partition in &all {
-                self.delete_anywhere(partition).await?;
-            }
-            self.schemas().forget_below(name, schemas).await?;
+        // The record goes last: after a failure the client can ask again, and a new topic of this name
+        // neither finds old messages nor loses its own or its policies.
+        let mark = |mut record: PartitionedRecord| {
+            let is_same = KafkaTopic::new(name.clone(), Some(record)) == *topic;
+            record.is_deleting = true;
+            is_same.then_some(record)
+        };
+        self.partitions.change(name, &mark).await?;
+        for index in 0..topic.partitions {
+            self.delete_partition(topic, &name.with_partition(index)).await?;
         }
-        Ok(())
+        self.check_not_replaced(topic).await?;
+        let schemas = self.schemas().delete(name).await?;
+        self.schemas().forget_below(name, schemas).await?;
+        self.policies.delete(&PolicyLevel::Topic(name.clone())).await?;
+        self.partitions.delete(name).await
     }
 
-    async fn delete_anywhere(&self, name: &TopicName) -> Result<(), BrokerError> {
-        self.call_owner(name, &PeerCall::DeleteTopic(name.to_string())).await
+    /// Fails if another request has deleted a topic meanwhile, whose name may be that of a new one by now.
+    async fn check_not_replaced(&self, topic: &KafkaTopic) -> Result<(), BrokerError> {
+        let is_same = self.kafka_topic(&topic.name).await?.id == topic.id;
+        is_same.then_some(()).ok_or_else(|| BrokerError::TopicNotFound(topic.name.clone()))
+    }
+
+    /// Deletes one partition. An attempt fails if it meets a change of the partition's record, as under load.
+    async fn delete_partition(
+        &self,
+        topic: &KafkaTopic,
+        name: &TopicName,
+    ) -> Result<(), BrokerError> {
+        let mut attempts = 1;
+        loop {
+            self.check_not_replaced(topic).await?;
+            match self.call_owner(name, &PeerCall::DeleteTopic(name.to_string())).await {
+                Err(_) if attempts < DELETIONS_MAX => attempts += 1,
+                deleted => return deleted,
+            }
+            self.runtime().clock.sleep(DELETION_PAUSE).await;
+        }
     }
 
     pub(in crate::broker) async fn delete_if_exists(

@@ -77,3 +77,27 @@ async fn the_coordinator_judges_a_batch_behind_the_end_of_its_transaction() {
         assert_eq!(client.write(&[second]).await, [judged]);
     }
 }
+
+#[tokio::test]
+async fn clients_bring_back_no_partition_of_a_topic_that_is_being_deleted() {
+    let Client { call, .. } = Client::new(|_| {}).await;
+    let (broker, name) = (&call.broker, call.topic_name("wide").unwrap());
+    broker.create_kafka_topic(&name, 8, &Default::default()).await.unwrap();
+    let (topic, first) = (broker.kafka_topic(&name).await.unwrap(), name.with_partition(0));
+    let old = broker.partition(&first).await.unwrap();
+    let using = async {
+        loop {
+            assert!(!old.is_closed() || broker.partition(&first).await.is_err());
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::select! {
+        biased;
+        deleted = broker.delete_everywhere(&topic) => deleted.unwrap(),
+        () = using => {}
+    }
+    assert_eq!(broker.topics(name.namespace()).await.unwrap().len(), 1);
+
+    broker.create_kafka_topic(&name, 8, &Default::default()).await.unwrap();
+    assert!(broker.delete_everywhere(&topic).await.is_err(), "a late request deletes a new topic");
+}
