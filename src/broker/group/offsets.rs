@@ -158,7 +158,7 @@ impl Group {
         let read = self.subscribed(&self.offset_topics());
         let is_old = |one: &&Offset| {
             let used_at = one.committed_at.max(self.header.emptied_at);
-            self.at.wall.0.saturating_sub(used_at) >= KEPT_MILLIS
+            self.at.wall.0.saturating_sub(used_at) >= KEPT_MILLIS.max(one.kept_millis)
                 && !read.contains(&one.slot.topic())
                 && !self.is_unstable(one.slot)
         };

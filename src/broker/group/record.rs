@@ -202,6 +202,9 @@ pub struct Offset {
     /// Set while the offset waits for the end of this transaction.
     #[prost(message, optional, tag = "8")]
     pub transaction: Option<TransactionId>,
+    /// The time for which its client wants it kept, if that is longer than usual.
+    #[prost(uint64, tag = "9")]
+    pub kept_millis: u64,
 }
 
 /// The changes of one group.

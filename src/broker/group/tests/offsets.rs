@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::rig::{Rig, slot};
+use super::rig::{Rig, sender, slot};
 use crate::broker::group::offsets::KEPT_MILLIS;
-use crate::broker::group::record::{self, Record};
+use crate::broker::group::record::{self, Offset, Record};
 use crate::domain::TransactionId;
 use crate::kafka_protocol::{ErrorCode, Uuid};
 
@@ -57,6 +57,18 @@ fn offsets_expire_only_when_nobody_uses_them() {
     rig.commit("", -1, 1, None).unwrap();
     rig.step(|group| group.sweep(&[Uuid(1)].into()));
     assert!(rig.machine.groups.is_empty(), "its topic is deleted");
+}
+
+#[test]
+fn an_offset_is_kept_as_long_as_its_client_asks() {
+    let mut rig = Rig::new();
+    let offset =
+        Offset { slot: slot(0), offset: 1, kept_millis: 2 * KEPT_MILLIS, ..Offset::default() };
+    rig.step(|group| group.commit(sender("", -1), vec![offset], None)).unwrap();
+    for expected in [Some(1), None] {
+        rig.at.wall.0 += KEPT_MILLIS;
+        assert_eq!(kept(&mut rig), (expected, false));
+    }
 }
 
 #[test]

@@ -58,6 +58,8 @@ pub(super) async fn handle(call: &Call, request: Request) -> Response {
         let partitions = results.collect();
         response.topics.push(OffsetCommitResponseTopic { name, topic_id, partitions });
     }
+    let kept_millis = request.retention_time_ms.try_into().unwrap_or(0);
+    offsets.iter_mut().for_each(|offset| offset.kept_millis = kept_millis);
     let (member, instance) = (request.member_id.as_str(), request.group_instance_id.as_deref());
     let sender = Sender { member, instance, epoch: request.generation_id_or_member_epoch };
     if let Ok(group) = group
