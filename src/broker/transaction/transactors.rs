@@ -50,6 +50,11 @@ impl Broker {
         self.coordinator_of(&self.topic_of_transactional_id(id).await?).await
     }
 
+    /// Fails unless this broker coordinates a transactional id.
+    pub async fn check_coordinates(&self, id: &str) -> Result<(), ErrorCode> {
+        self.coordinator_for(id).await.map(drop)
+    }
+
     /// Fences the producers of a transactional id that this broker coordinates, and returns the next one.
     pub async fn init_transactor(
         &self,

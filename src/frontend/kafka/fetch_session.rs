@@ -56,6 +56,8 @@ pub(super) struct FetchSession {
     /// 0 while there is no session.
     pub(super) id: i32,
     next_epoch: i32,
+    /// Its requests name topics by their ids.
+    uses_ids: bool,
     members: BTreeMap<PartitionKey, Member>,
     turns: u64,
 }
@@ -65,6 +67,7 @@ impl FetchSession {
     pub(super) fn begin(
         &mut self,
         request: &Request,
+        uses_ids: bool,
         fresh_id: impl FnOnce() -> i32,
     ) -> Result<Vec<(PartitionKey, FetchPartition)>, ErrorCode> {
         match request.session_epoch {
@@ -76,8 +79,11 @@ impl FetchSession {
             epoch if epoch != self.next_epoch => {
                 return Err(ErrorCode::INVALID_FETCH_SESSION_EPOCH);
             }
+            // A response has either names or ids.
+            _ if self.uses_ids != uses_ids => return Err(ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR),
             _ => {}
         }
+        self.uses_ids = uses_ids;
         self.next_epoch = self.next_epoch.checked_add(1).unwrap_or(1);
         for topic in &request.topics {
             let key = TopicKey::new(&topic.topic, topic.topic_id);
@@ -130,17 +136,19 @@ mod tests {
         let topics = vec![FetchTopic { partitions: partitions.to_vec(), ..Default::default() }];
         let mut session = FetchSession::default();
         let first = Request { session_epoch: 0, topics, ..Request::default() };
-        let all = session.begin(&first, || 9).unwrap();
+        let all = session.begin(&first, false, || 9).unwrap();
         let empty = PartitionData::default();
         let full = PartitionData { records: Some("batch".into()), ..empty.clone() };
         assert!(session.is_news(&all[0].0, &full) && session.is_news(&all[1].0, &empty));
         assert!(!session.is_news(&all[1].0, &empty));
 
         let mut next = |session_id, session_epoch| {
-            session.begin(&Request { session_id, session_epoch, ..Request::default() }, || 0)
+            session.begin(&Request { session_id, session_epoch, ..Request::default() }, false, || 0)
         };
         assert_eq!(next(8, 1), Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND));
         assert_eq!(next(9, 2), Err(ErrorCode::INVALID_FETCH_SESSION_EPOCH));
         assert_eq!(next(9, 1), Ok(vec![all[1].clone(), all[0].clone()]));
+        let by_id = Request { session_id: 9, session_epoch: 2, ..Request::default() };
+        assert_eq!(session.begin(&by_id, true, || 0), Err(ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR));
     }
 }

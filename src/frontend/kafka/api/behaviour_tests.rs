@@ -101,3 +101,13 @@ async fn clients_bring_back_no_partition_of_a_topic_that_is_being_deleted() {
     broker.create_kafka_topic(&name, 8, &Default::default()).await.unwrap();
     assert!(broker.delete_everywhere(&topic).await.is_err(), "a late request deletes a new topic");
 }
+
+#[tokio::test]
+async fn the_refusal_of_an_empty_name_has_that_name() {
+    let Client { call, .. } = Client::new(|_| {}).await;
+    let topic = metadata::handle(&call, Sample::sample("")).await.topics.remove(0);
+    assert_eq!(
+        (topic.error_code, topic.name.as_deref()),
+        (ErrorCode::INVALID_TOPIC_EXCEPTION, Some(""))
+    );
+}

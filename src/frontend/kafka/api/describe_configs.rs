@@ -78,7 +78,11 @@ async fn describe(call: &Call, kind: i8, name: &str) -> Result<Vec<Described>, R
         BROKER | BROKER_LOGGER => {
             call.check(Operation::DescribeConfigs, Object::Cluster)?;
             // Without a name, the request is for what was changed while the cluster ran.
-            if kind == BROKER && !name.is_empty() { of_broker(call).await } else { Ok(Vec::new()) }
+            if kind == BROKER && !name.is_empty() {
+                of_broker(call, name).await
+            } else {
+                Ok(Vec::new())
+            }
         }
         _ => Err(Refusal::new(
             ErrorCode::INVALID_REQUEST,
@@ -118,10 +122,14 @@ fn of_table(configs: Vec<ShownConfig>, source: i8) -> Vec<Described> {
     configs.into_iter().map(describe).collect()
 }
 
-async fn of_broker(call: &Call) -> Result<Vec<Described>, Refusal> {
+async fn of_broker(call: &Call, name: &str) -> Result<Vec<Described>, Refusal> {
     let topic = call.broker.default_configs(&call.namespace).await?;
     let on_first_use = call.broker.partitions_on_first_use(&call.namespace);
     let id = call.broker.node_id().await?;
+    if name.parse() != Ok(id) {
+        let reason = format!("this is broker {id}, which describes only itself");
+        return Err(Refusal::new(ErrorCode::INVALID_REQUEST, reason));
+    }
     let all = [
         ("auto.create.topics.enable", on_first_use.is_some().to_string()),
         ("broker.id", id.to_string()),

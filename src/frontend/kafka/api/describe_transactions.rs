@@ -36,21 +36,21 @@ pub(super) async fn handle(call: &Call, mut request: Request) -> Response {
     let known = visible(call).await;
     request.transactional_ids.sort();
     request.transactional_ids.dedup();
-    let states = request.transactional_ids.into_iter().map(|transactional_id| {
-        let refused = |error_code| TransactionState { error_code, ..TransactionState::default() };
-        if let Err(refusal) =
-            call.check(Operation::Describe, Object::TransactionalId(&transactional_id))
-        {
-            return TransactionState { transactional_id, ..refused(refusal.code) };
-        }
-        let found = match known.as_ref().map(|known| known.get(&transactional_id)) {
-            Ok(Some((identity, open))) => describe(call, identity, open.as_ref()),
-            Ok(None) => refused(ErrorCode::TRANSACTIONAL_ID_NOT_FOUND),
-            Err(code) => refused(*code),
+    let mut response = Response::default();
+    for transactional_id in request.transactional_ids {
+        let finding = async {
+            let id = Object::TransactionalId(&transactional_id);
+            call.check(Operation::Describe, id).map_err(|refusal| refusal.code)?;
+            call.broker.check_coordinates(&transactional_id).await?;
+            let found = known.as_ref().map_err(|code| *code)?.get(&transactional_id);
+            let (identity, open) = found.ok_or(ErrorCode::TRANSACTIONAL_ID_NOT_FOUND)?;
+            Ok(describe(call, identity, open.as_ref()))
         };
-        TransactionState { transactional_id, ..found }
-    });
-    Response { transaction_states: states.collect(), ..Response::default() }
+        let refused = |error_code| TransactionState { error_code, ..TransactionState::default() };
+        let found = finding.await.unwrap_or_else(refused);
+        response.transaction_states.push(TransactionState { transactional_id, ..found });
+    }
+    response
 }
 
 fn describe(call: &Call, identity: &Identity, open: Option<&TransactionView>) -> TransactionState {

@@ -21,7 +21,9 @@ use crate::kafka_protocol::{Compression, ErrorCode};
 const RESPONSE_BYTES_MAX: usize = 8 << 20;
 /// The longest wait for records. Rights are checked again with the next request.
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(30);
+/// The first versions that may get zstd, and that name topics by their ids.
 const ZSTD_FROM: i16 = 10;
+const IDS_FROM: i16 = 13;
 
 /// The progress of one partition.
 struct Reading {
@@ -47,10 +49,11 @@ struct Progress {
 
 pub(super) async fn handle(call: &Call, request: Request) -> Response {
     let fresh_id = || 1 + call.runtime.random.below(i32::MAX as u64) as i32;
-    let wanted = match call.fetch_session.lock().begin(&request, fresh_id) {
-        Ok(wanted) => wanted,
-        Err(error_code) => return Response { error_code, ..Response::default() },
-    };
+    let wanted =
+        match call.fetch_session.lock().begin(&request, call.version() >= IDS_FROM, fresh_id) {
+            Ok(wanted) => wanted,
+            Err(error_code) => return Response { error_code, ..Response::default() },
+        };
     let keys: Vec<_> =
         wanted.iter().map(|(key, one)| (key.clone(), one.current_leader_epoch)).collect();
     let partitions = Lookups::new(call, Operation::Read).partitions(&keys).await;

@@ -11,8 +11,8 @@ use crate::frontend::kafka::fetch_session::TopicKey;
 use crate::frontend::kafka::lookups::Lookups;
 use crate::frontend::kafka::refusal::{Node, Refusal};
 use crate::frontend::kafka::rights::Object;
-use crate::kafka_protocol::ErrorCode;
 use crate::kafka_protocol::messages::metadata::*;
+use crate::kafka_protocol::{ErrorCode, Uuid};
 
 /// Topics that one request creates. Further ones are unknown, as all are at first in Kafka, and clients ask again.
 const CREATIONS_MAX: usize = 32;
@@ -38,7 +38,9 @@ async fn describe(call: &Call, request: Request) -> Result<Response, BrokerError
         ..Response::default()
     };
     for (key, topic) in topics(call, &request, &mut lookups).await? {
-        let name = (!key.name.is_empty() || call.version() < 12).then(|| key.name.to_string());
+        // Clients take an answer without a name to be about an id.
+        let has_name = !key.name.is_empty() || key.id == Uuid(0) || call.version() < 12;
+        let name = has_name.then(|| key.name.to_string());
         let mut answer = MetadataResponseTopic { name, topic_id: key.id, ..Default::default() };
         match topic {
             Ok(topic) => {
