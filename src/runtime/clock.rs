@@ -1,10 +1,13 @@
 //! The clocks of one node.
 
 use std::future::Future;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use pin_project_lite::pin_project;
 
 use crate::domain::{Instant, WallTime};
 
@@ -57,12 +60,37 @@ impl Clock {
     }
 
     /// Waits at most `limit` for `work` to complete. Drops the work on a timeout.
-    pub async fn timeout<F: Future>(&self, limit: Duration, work: F) -> Result<F::Output, Elapsed> {
-        let sleep = self.sleep(limit);
-        tokio::select! {
-            biased;
-            output = work => Ok(output),
-            () = sleep => Err(Elapsed { limit }),
-        }
+    pub const fn timeout<F: Future>(&self, limit: Duration, work: F) -> Timeout<'_, F> {
+        Timeout { clock: self, limit, sleep: None, work: Some(work) }
+    }
+}
+
+pin_project! {
+    /// Work with a time limit that counts from the first poll. An `async fn` would hold the work twice, so
+    /// that every nested limit would double the size of a task.
+    #[must_use]
+    pub struct Timeout<'a, F> {
+        clock: &'a Clock,
+        limit: Duration,
+        sleep: Option<BoxFuture<'static, ()>>,
+        #[pin]
+        work: Option<F>,
+    }
+}
+
+impl<F: Future> Future for Timeout<'_, F> {
+    type Output = Result<F::Output, Elapsed>;
+
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        let mut this = self.project();
+        let limit = *this.limit;
+        let sleep = this.sleep.get_or_insert_with(|| this.clock.sleep(limit));
+        let result = match this.work.as_mut().as_pin_mut().map(|work| work.poll(context)) {
+            Some(Poll::Ready(output)) => Ok(output),
+            _ => ready!(sleep.as_mut().poll(context).map(|()| Err(Elapsed { limit }))),
+        };
+        this.work.set(None);
+        *this.sleep = None;
+        Poll::Ready(result)
     }
 }

@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use tokio::sync::oneshot;
 
@@ -46,14 +47,10 @@ impl Tasks {
         F::Output: Send + 'static,
     {
         let (sender, output) = oneshot::channel();
-        let abort = self.0.spawn(
-            name,
-            Box::pin(async move {
-                // Fails if the [`Task`] was dropped; then the output is not needed.
-                let _ = sender.send(future.await);
-            }),
-        );
-        Task { output, abort }
+        // An `async` block would hold the future twice. Sending fails if the `Task` was dropped; then the
+        // output is not needed.
+        let work = future.map(|output| drop(sender.send(output)));
+        Task { output, abort: self.0.spawn(name, Box::pin(work)) }
     }
 }
 
