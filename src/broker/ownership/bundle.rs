@@ -6,6 +6,7 @@
 //! `0x40000000_0x80000000`.
 
 use crate::domain::{NamespaceName, TopicName};
+use crate::invariant;
 
 /// Bundles per namespace; more are refused.
 pub const BUNDLES_OF_NAMESPACE_MAX: u32 = 128;
@@ -82,7 +83,9 @@ pub fn boundaries(count: u32) -> Vec<u32> {
     let count = count.clamp(1, BUNDLES_OF_NAMESPACE_MAX);
     let step = (1_u64 << 32) / u64::from(count);
     let begins = (0..u64::from(count)).map(|index| u32::try_from(index * step).unwrap_or(u32::MAX));
-    begins.chain([u32::MAX]).collect()
+    let boundaries: Vec<u32> = begins.chain([u32::MAX]).collect();
+    invariant!(boundaries.is_sorted_by(|one, next| one < next), "one of {count} bundles is empty");
+    boundaries
 }
 
 #[cfg(test)]

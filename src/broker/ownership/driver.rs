@@ -16,7 +16,7 @@ use crate::broker::managed_ledger::compare_and_set::{CasError, compare_and_set};
 use crate::broker::topic_registry::TopicRegistry;
 use crate::metadata::{Expect, Followed, Follower, Metadata, MetadataError, Revision, WatchEvent};
 use crate::runtime::{Mailbox, MailboxSender, Runtime, ShutdownSignal};
-use crate::{in_state, reached};
+use crate::{in_state, invariant, reached};
 
 /// Time limit for reading, claiming or releasing a record; after that the outcome is unknown.
 const STEP_LIMIT: Duration = Duration::from_secs(10);
@@ -92,7 +92,8 @@ impl Driver {
 
     fn token(&mut self, reply: oneshot::Sender<Answer>) -> Token {
         self.next_token += 1;
-        self.replies.insert(self.next_token, reply);
+        let waiting = self.replies.insert(self.next_token, reply);
+        invariant!(waiting.is_none(), "two requests have token {}", self.next_token);
         self.next_token
     }
 

@@ -419,6 +419,12 @@ impl WriterMachine {
             if self.sent_first > self.confirmed {
                 break;
             }
+            invariant!(
+                front.acked & front.in_flight == 0,
+                "ledger {}: a bookie has {} and still owes an answer",
+                self.settings.ledger,
+                self.sent_first
+            );
             let everywhere = front.acked == self.striping.mask(self.sent_first);
             let expired = now.since(front.appended_at) >= self.settings.add_timeout;
             let retained = (self.confirmed.0 - self.sent_first.0 + 1) as usize;
