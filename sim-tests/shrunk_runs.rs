@@ -38,6 +38,6 @@ fn seed_2528_and_subscription_repeats_nothing() {
 #[test]
 fn seed_2462_and_liveness() {
     keeps_every_promise(
-        r#"{"seed":2462,"topology":"swarm","profile":"swarm","omit":{"idle":["rewind","damage","registers","ledgers","join","streams","keys","tables","transfers","guests","features"]}}"#,
+        r#"{"seed":2462,"topology":"swarm","profile":"swarm","omit":{"idle":["rewind","damage","registers","ledgers","join","streams","keys","tables","transfers","guests","features","maintenance"]}}"#,
     );
 }

@@ -16,7 +16,7 @@ use super::nemesis::{PAUSE_MAX, Strike};
 use super::plan::{FaultKind, Plan};
 use super::workloads::{
     ConsumerRole, JOINERS, Workload, WorkloadContext, change_permission, check_writable, consume,
-    damage, join, publish, read_registers, read_stream, read_table, read_whole_log,
+    damage, join, maintain, publish, read_registers, read_stream, read_table, read_whole_log,
     receive_unacknowledged, revoke_tokens, rewind, setup_topic, use_registers, visit,
     watch_registers, write_stream, write_table,
 };
@@ -356,6 +356,13 @@ impl<S: Stage> Clients<S> {
         self.start_writer("revoke tokens", revoke_tokens);
         for _ in 0..GUESTS {
             self.start_writer("guest", visit);
+        }
+    }
+
+    /// Starts the operator who drains bookies.
+    pub fn start_maintenance(&mut self) {
+        if self.plan.workloads.contains(&Workload::Maintenance) {
+            self.start_writer("maintain", maintain);
         }
     }
 

@@ -26,6 +26,8 @@ use crate::runtime::{Runtime, Shutdown};
 
 /// Largest message in a run, bytes.
 const MESSAGE_BYTES_MAX: usize = 64 * 1024;
+/// Free disk space below which a bookie becomes read-only.
+pub(super) const FREE_SPACE_LOW_BYTES: u64 = 1024 * 1024;
 const PULSAR_PORT: u16 = 6650;
 const GRPC_PORT: u16 = 9090;
 const RPC_PORT: u16 = 7000;
@@ -407,7 +409,7 @@ fn configure(host: &str, index: usize, roles: Roles, plan: &Plan) -> NodeConfig 
             read_cache_bytes: plan.read_cache_bytes,
             checkpoint_interval: plan.checkpoint_interval,
             entry_log_bytes: plan.entry_log_bytes,
-            free_space_low_bytes: 1024 * 1024,
+            free_space_low_bytes: FREE_SPACE_LOW_BYTES,
             garbage_interval: plan.garbage_interval,
             scrub_bytes_per_second: 64 * 1024,
             more_journal_directories: others(&data, "journal", plan.journal_directories),
@@ -423,6 +425,11 @@ fn configure(host: &str, index: usize, roles: Roles, plan: &Plan) -> NodeConfig 
         config.access =
             AccessConfig { files_interval: ACCESS_INTERVAL, ..access_for_guests(&config.data) };
         config.pulsar_frontend.keep_alive = 2 * ACCESS_INTERVAL;
+    }
+    if plan.is_tight {
+        config.ledger.pending_entries_max = 4;
+        config.ledger.pending_bytes_max = 8 * 1024;
+        config.bookie.journal_queue_bytes = 16 * 1024;
     }
     if plan.has_tls() {
         config.nodes = encryption(&config.data);

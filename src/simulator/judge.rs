@@ -3,9 +3,10 @@
 use std::future::Future;
 
 use super::checkers::{
-    CONSENSUS_CHECKERS, ClusterState, FEATURE_CHECKERS, Finding, GUEST_CHECKERS, HISTORY_CHECKERS,
-    KAFKA_CHECKERS, LEDGER_CHECKERS, METADATA_CHECKERS, NEVER_EARLY, ORDER_PER_KEY,
-    PROMISE_CHECKERS, STREAM_CHECKERS, StateChecker, TABLE_CHECKERS, TRANSFER_CHECKERS,
+    CALM, CONSENSUS_CHECKERS, ClusterState, FEATURE_CHECKERS, Finding, GUEST_CHECKERS,
+    HISTORY_CHECKERS, KAFKA_CHECKERS, LEDGER_CHECKERS, METADATA_CHECKERS, NEVER_EARLY,
+    ORDER_PER_KEY, PROMISE_CHECKERS, STREAM_CHECKERS, StateChecker, TABLE_CHECKERS,
+    TRANSFER_CHECKERS,
 };
 use super::clients::{Clients, Outcome, Stage};
 
@@ -75,6 +76,9 @@ impl<S: Stage> Clients<S> {
         let checkers =
             checkers.chain(tables).chain(transfers).chain(guests).chain(keys).chain(delays);
         outcome.findings.extend(checkers.map(|checker| checker.check(&history)));
+        if self.plan.is_calm() && !history.promises.is_empty() {
+            outcome.findings.push(CALM.check(&history));
+        }
         let kafka = KAFKA_CHECKERS.iter().filter(|_| !history.kafka.logs.is_empty());
         outcome.findings.extend(kafka.map(|checker| checker.check(&history)));
         let features = FEATURE_CHECKERS.iter().filter(|_| history.features.is_complete);

@@ -97,10 +97,7 @@ const GENERAL_MARKS: &[ListedMark] = &[
     unit("wait::a_wait_ends_with", "bookie: a reader waits for the last add confirmed"),
     seeds(300, "bookie: a request was meant for another bookie"),
     scenario("repair::a_bookie_is_drained", "bookie: add refused while draining"),
-    hard(
-        "megabytes of adds behind a disk that stands still",
-        "bookie: add refused, journal queue full",
-    ),
+    seeds(1_000, "bookie: add refused, journal queue full"),
     unit("faulty_disk::a_full_cache_holds", "bookie: add refused, write cache full"),
     unit("garbage::a_tombstone_not_yet", "bookie: add to a deleted ledger refused"),
     unit("fence::an_add_under_way", "bookie: add to a fenced ledger refused"),

@@ -2,8 +2,8 @@
 //! verdict. It talks to the cluster as a client and looks inside only through handles of `node`.
 
 pub mod branch;
-/// One invariant per file.
 mod bundle_log_marks;
+/// One invariant per file.
 pub mod checkers;
 /// Clients of a run, in simulated and real clusters.
 pub mod clients;

@@ -26,6 +26,9 @@ const LULL_AT: Duration = Duration::from_secs(8);
 /// Mean pause between two faults of the profile `storm`.
 const STORM_INTERVAL: Duration = Duration::from_millis(200);
 
+/// A limit of pending entries that bursts exceed. A broker then closes the producer.
+const PENDING_FEW: usize = 8;
+
 /// Runs without faults are shorter by this factor: they prove less.
 const CALM_DIVISOR: u32 = 3;
 
@@ -46,6 +49,12 @@ const FEATURES_PERCENT: u64 = 20;
 const KAFKA_PERCENT: u64 = 20;
 /// Share of swarm seeds with direct clients of ledgers.
 const LEDGERS_PERCENT: u64 = 25;
+/// Share of the swarms with faults in which an operator drains bookies.
+const MAINTENANCE_PERCENT: u64 = 20;
+/// Share of the swarms with faults whose windows, queues and disks are so small that they fill.
+const TIGHT_PERCENT: u64 = 15;
+/// Share of seeds that end with the checks of an unused cluster.
+const TEARDOWN_PERCENT: u64 = 35;
 /// Share of the seeds without newer features whose nodes have an older format level.
 const OLD_LEVEL_PERCENT: u64 = 30;
 /// Share of runs over HTTP/2 whose nodes use TLS.
@@ -149,6 +158,11 @@ pub struct Plan {
     pub trims: bool,
     /// Maximum entries of a topic waiting to be stored. Further ones are rejected.
     pub topic_pending_max: usize,
+    /// True if the windows of writers and the queues of journals are small, and full disks have a little
+    /// space left.
+    pub is_tight: bool,
+    /// True if the run ends with the checks of an unused cluster.
+    pub has_teardown: bool,
     /// Time without registration after which a bookie counts as lost.
     pub lost_bookie_grace: Duration,
     /// Time after which an open ledger of a lost bookie is fenced.
@@ -200,6 +214,16 @@ impl Plan {
     /// Returns whether nodes use TLS.
     pub fn has_tls(&self) -> bool {
         self.encrypts && self.http2
+    }
+
+    /// Returns whether nothing disturbs the nodes: no fault, no operator and no lack of room.
+    pub fn is_calm(&self) -> bool {
+        let disturbs = |one: &Workload| matches!(one, Workload::Ledgers | Workload::Maintenance);
+        self.faults.is_empty()
+            && self.versions.are_newest()
+            && !self.is_tight
+            && self.topic_pending_max > PENDING_FEW
+            && !self.workloads.iter().any(disturbs)
     }
 
     /// Returns whether no fault changes a clock.
@@ -262,6 +286,7 @@ impl Plan {
         let draw = Draw::new(mix(spec.settings_seed()) ^ topology as u64);
         // One run in ten has no faults: a failure there is the easiest to explain.
         let calm = draw.chance("calm", 10);
+        let is_rough = topology == Topology::Swarm && !calm;
         let shape = Shape::draw(&draw, topology);
         let lull = Duration::from_secs(draw.pick("lull", &[0, 0, 0, 30]));
         let safety_phase = Duration::from_secs(draw.between("safety phase", 10, 25));
@@ -301,10 +326,9 @@ impl Plan {
                 .filter(|one| match one {
                     Workload::Keys => draw.chance("keys", KEYS_PERCENT),
                     Workload::Tables => draw.chance("tables", TABLES_PERCENT),
-                    Workload::Ledgers => {
-                        topology == Topology::Swarm
-                            && !calm
-                            && draw.chance("ledgers", LEDGERS_PERCENT)
+                    Workload::Ledgers => is_rough && draw.chance("ledgers", LEDGERS_PERCENT),
+                    Workload::Maintenance => {
+                        is_rough && draw.chance("maintenance", MAINTENANCE_PERCENT)
                     }
                     Workload::Transfers => has_transfers,
                     // A standalone node's metadata cannot be reached by the administrator.
@@ -360,7 +384,9 @@ impl Plan {
             cursor_ledger_entries_max: draw.pick("cursor ledger", &[5, 50, 5_000]),
             tail_cache_bytes: draw.pick("tail cache", &[1, 32 * 1024, 64 * 1024 * 1024]),
             trims: draw.chance("trims", 50),
-            topic_pending_max: draw.pick("pending", &[8, 1000, 1000]),
+            topic_pending_max: draw.pick("pending", &[PENDING_FEW, 1000, 1000]),
+            is_tight: is_rough && draw.chance("tight", TIGHT_PERCENT),
+            has_teardown: topology != Topology::Loaded && draw.chance("teardown", TEARDOWN_PERCENT),
             lost_bookie_grace: Duration::from_secs(draw.pick("lost grace", &[1, 5, 20])),
             open_tail_grace: Duration::from_secs(draw.pick("tail grace", &[1, 10])),
             metadata_log_bytes: draw.pick("metadata log", &[8 * 1024, 64 * 1024, 16 * 1024 * 1024]),
@@ -419,6 +445,9 @@ impl Plan {
         "guests",
         "features",
         "kafka",
+        "maintenance",
+        "tight",
+        "teardown",
         "failover",
         "sharing",
         "tls",
@@ -453,6 +482,9 @@ impl Plan {
             ("guests", self.workloads.contains(&Workload::Guests).to_string()),
             ("features", self.workloads.contains(&Workload::Features).to_string()),
             ("kafka", self.workloads.contains(&Workload::Kafka).to_string()),
+            ("maintenance", self.workloads.contains(&Workload::Maintenance).to_string()),
+            ("tight", self.is_tight.to_string()),
+            ("teardown", self.has_teardown.to_string()),
             ("failover", self.fails_over.to_string()),
             ("sharing", self.sharing.is_some().to_string()),
             ("tls", self.has_tls().to_string()),

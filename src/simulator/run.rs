@@ -8,7 +8,7 @@ use futures_util::future::ready;
 
 use super::checkers::{
     COMPACTED_LEDGERS, ClusterState, Finding, NOTHING_LEFT_BEHIND, REPLICAS_AGREE, REPLICATION,
-    TABLES_ARE_STORED, holder, served_chain,
+    TABLES_ARE_STORED, TEARDOWN, VIEWS_AGREE, holder, served_chain,
 };
 use super::clients::{Clients, Machine, Outcome, SETUP_LIMIT, Stage, TICK};
 use super::cluster::Cluster;
@@ -37,6 +37,7 @@ struct SimStage {
     cluster: Cluster,
     producer_machine: SimNode,
     consumer_machine: SimNode,
+    history: SharedHistory,
 }
 
 impl SimStage {
@@ -51,7 +52,8 @@ impl SimStage {
         let nodes = self.serving();
         let metadata = nodes.first()?.metadata();
         let bookies = nodes.iter().filter_map(|node| node.bookie().map(holder)).collect();
-        Some(ClusterState { metadata, bookies, may_rot: None, nodes: Vec::new() })
+        let (history, runtime) = (self.history.clone(), self.consumer_machine.runtime());
+        Some(ClusterState { metadata, bookies, may_rot: None, nodes: Vec::new(), history, runtime })
     }
 
     /// Records the errors of the brokers' wall clocks. They peak just before or after a fault changes them.
@@ -134,6 +136,7 @@ pub(super) async fn run(world: World, plan: Arc<Plan>, history: SharedHistory) -
         cluster,
         producer_machine: world.create_node("client-0", "client-0"),
         consumer_machine: world.create_node("client-1", "client-1"),
+        history: history.clone(),
         world,
     };
     let mut run = Run { clients: Clients::new(stage, plan, history), operator };
@@ -148,6 +151,7 @@ pub(super) async fn run(world: World, plan: Arc<Plan>, history: SharedHistory) -
     run.start_ledger_clients();
     run.clients.start_stream_clients();
     run.clients.start_guests();
+    run.clients.start_maintenance();
     run.clients.start_quiet_topics();
     let mut started = run.start_table().await;
     if started.is_ok() {
@@ -297,6 +301,13 @@ impl Run {
             outcome.findings.push(finding);
         }
         self.read_chains().await;
+        if outcome.recovered_after.is_some() {
+            let plan = Arc::clone(&self.clients.plan);
+            let views = [&VIEWS_AGREE].into_iter().filter(|_| !plan.trims);
+            for checker in views.chain(TEARDOWN.iter().filter(|_| plan.has_teardown)) {
+                outcome.findings.push(self.clients.check_state(checker, read).await);
+            }
+        }
         self.clients.judge(outcome);
     }
 

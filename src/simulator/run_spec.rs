@@ -66,10 +66,12 @@ pub enum Workload {
     Features,
     /// Kafka's producers, groups and transactions, and Pulsar's clients on their topic; in some swarms only
     Kafka,
+    /// An operator who drains bookies and moves the leader of metadata; in some swarms only
+    Maintenance,
 }
 
 impl Workload {
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::Messages,
         Self::Rewind,
         Self::Damage,
@@ -83,6 +85,7 @@ impl Workload {
         Self::Guests,
         Self::Features,
         Self::Kafka,
+        Self::Maintenance,
     ];
 }
 

@@ -31,6 +31,10 @@ pub struct StreamHistory {
     pub appends: Vec<StreamAppend>,
     /// Tokens that the stream accepted, with the virtual time of the answer.
     pub tokens: Vec<(u64, u64)>,
+    /// First numbers of confirmed trims, each after the virtual time of the answer.
+    pub trims: Vec<(u64, u64)>,
+    /// The highest first number of any trim, confirmed or not.
+    pub trim_asked_max: u64,
     /// Numbers and records as read after the run.
     pub log: Option<Vec<(u64, u64)>>,
     /// Virtual time when that read began, nanoseconds.

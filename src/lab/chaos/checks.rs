@@ -16,7 +16,7 @@ use crate::metadata::{Metadata, Pages, RemoteMetadata, RemoteMetadataConfig};
 use crate::node::bookie_registry::{BOOKIES_PREFIX, BookieRecord, RegisteredBookies};
 use crate::runtime::{Runtime, Shutdown};
 use crate::simulator::checkers::{ClusterState, Holder, REPLICATION, final_chain};
-use crate::simulator::clients::{Clients, Outcome, SETUP_LIMIT};
+use crate::simulator::clients::{Clients, Machine, Outcome, SETUP_LIMIT, Stage};
 use crate::simulator::workloads::property;
 
 /// Waits for the recovery and runs all checkers. All faults must be healed.
@@ -74,14 +74,23 @@ async fn await_replication(
     expected: usize,
     outcome: &mut Outcome,
 ) {
-    let read = |_: &RealStage| {
+    let history = clients.history.clone();
+    let read = |stage: &RealStage| {
         let (metadata, pool) = (Arc::clone(metadata), Arc::clone(pool));
+        let (history, runtime) = (history.clone(), stage.runtime(Machine::Consumers));
         Some(async move {
             let bookies = holders(&metadata, &pool).await?;
             if bookies.len() < expected {
                 return Err(format!("{} of {expected} bookies are registered", bookies.len()));
             }
-            Ok(ClusterState { metadata, bookies, may_rot: None, nodes: Vec::new() })
+            Ok(ClusterState {
+                metadata,
+                bookies,
+                may_rot: None,
+                nodes: Vec::new(),
+                history,
+                runtime,
+            })
         })
     };
     let finding = clients.check_state(&REPLICATION, read).await;

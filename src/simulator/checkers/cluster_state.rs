@@ -3,11 +3,14 @@
 use std::sync::Arc;
 
 use crate::bookie::Bookie;
-use crate::domain::BookieId;
+use crate::broker::Topic;
+use crate::domain::{BookieId, TopicName};
 use crate::ledger::BookieClient;
 use crate::metadata::Metadata;
 use crate::node::Node;
 use crate::node::bookie_registry::LocalBookie;
+use crate::runtime::Runtime;
+use crate::simulator::history::SharedHistory;
 
 /// The view of a running cluster that checkers use.
 pub struct ClusterState {
@@ -18,6 +21,24 @@ pub struct ClusterState {
     pub may_rot: Option<BookieId>,
     /// The nodes of a simulated cluster; empty for real processes.
     pub nodes: Vec<Arc<Node>>,
+    pub history: SharedHistory,
+    /// The runtime of the machine on which checkers run.
+    pub runtime: Runtime,
+}
+
+impl ClusterState {
+    /// Returns a topic from the broker that serves it.
+    pub(super) async fn topic(&self, topic: &str) -> Result<Topic, String> {
+        let name = TopicName::parse(topic).map_err(|error| error.to_string())?;
+        let mut errors = Vec::new();
+        for broker in self.nodes.iter().filter_map(|node| node.broker()) {
+            match broker.topic(&name, false).await {
+                Ok(topic) => return Ok(topic),
+                Err(error) => errors.push(error.to_string()),
+            }
+        }
+        Err(format!("no broker serves {topic}: {errors:?}"))
+    }
 }
 
 /// A bookie and a client to read its copies, in this process or another.

@@ -7,10 +7,13 @@
 //! a running cluster.
 
 mod backlog;
+mod backup;
 mod bookie_answers;
 mod bundle_logs;
+mod calm;
 mod chunks;
 mod cluster_state;
+mod comes_to_rest;
 mod compacted_view;
 mod contiguous;
 mod delays;
@@ -48,15 +51,18 @@ mod revisions;
 mod schema_versions;
 mod seeks;
 mod single_writer;
+mod space_is_freed;
 mod stable_positions;
 mod state_machine_safety;
 mod stored_by_quorum;
 mod stored_once;
+mod stream_trims;
 mod subscription;
 mod termination;
 mod topic_list;
 mod transaction_ends;
 mod transfers;
+mod views_agree;
 mod watches_miss_nothing;
 
 use std::time::Duration;
@@ -127,6 +133,10 @@ pub const ORDER_PER_KEY: HistoryChecker =
 pub const NEVER_EARLY: HistoryChecker =
     HistoryChecker::new("never_early", "P4", delays::never_early);
 
+/// The checker of runs without faults.
+pub const CALM: HistoryChecker =
+    HistoryChecker::new("calm_runs_are_flawless", "P6", calm::calm_runs_are_flawless);
+
 /// Checkers of what direct clients of metadata observed.
 pub const METADATA_CHECKERS: &[HistoryChecker] = &[
     HistoryChecker::new(
@@ -162,8 +172,10 @@ pub const LEDGER_CHECKERS: &[HistoryChecker] =
     &[HistoryChecker::new("ledger_clients_agree", "P2", ledger_clients::ledger_clients_agree)];
 
 /// Checkers of a stream.
-pub const STREAM_CHECKERS: &[HistoryChecker] =
-    &[HistoryChecker::new("numbered_stream", "P2", numbered_stream::numbered_stream)];
+pub const STREAM_CHECKERS: &[HistoryChecker] = &[
+    HistoryChecker::new("numbered_stream", "P2", numbered_stream::numbered_stream),
+    HistoryChecker::new("trims_are_exact", "P1", stream_trims::trims_are_exact),
+];
 
 /// Checkers of a topic that is compacted.
 pub const TABLE_CHECKERS: &[HistoryChecker] =
@@ -305,6 +317,63 @@ pub const NOTHING_LEFT_BEHIND: StateChecker = StateChecker {
         })
     },
 };
+
+/// Lookups in the logs that are complete. Repeated, because a topic may be moving.
+pub const VIEWS_AGREE: StateChecker = StateChecker {
+    name: "views_agree",
+    promise: "P2",
+    task: "look into the logs",
+    since: "all clients disconnected",
+    limit: Duration::from_secs(10),
+    check_limit: Duration::from_secs(120),
+    pause: Duration::from_secs(1),
+    check: |state, finding| {
+        Box::pin(async move { finding.with(views_agree::views_agree(&state).await) })
+    },
+};
+
+/// The checkers of a cluster that is no longer needed, in this order. They change it, so they come last.
+pub const TEARDOWN: &[StateChecker] = &[
+    StateChecker {
+        name: "backup_is_complete",
+        promise: "P1",
+        task: "restore a backup",
+        since: "all clients disconnected",
+        limit: Duration::from_secs(10),
+        check_limit: Duration::from_secs(60),
+        pause: Duration::from_secs(1),
+        check: |state, finding| {
+            Box::pin(async move {
+                let compared = backup::backup_is_complete(&state).await;
+                finding.with(compared.map_err(|error| error.to_string()))
+            })
+        },
+    },
+    StateChecker {
+        name: "comes_to_rest",
+        promise: "P8",
+        task: "watch the idle cluster",
+        since: "all clients disconnected",
+        limit: Duration::from_secs(90),
+        check_limit: Duration::from_secs(60),
+        pause: Duration::ZERO,
+        check: |state, finding| {
+            Box::pin(async move { finding.with(comes_to_rest::comes_to_rest(&state).await) })
+        },
+    },
+    StateChecker {
+        name: "space_is_freed",
+        promise: "P8",
+        task: "delete all subscriptions",
+        since: "the subscriptions were deleted",
+        limit: Duration::from_secs(60),
+        check_limit: Duration::from_secs(60),
+        pause: Duration::from_secs(2),
+        check: |state, finding| {
+            Box::pin(async move { finding.with(space_is_freed::space_is_freed(&state).await) })
+        },
+    },
+];
 
 impl StateChecker {
     /// Returns an empty finding of this checker.

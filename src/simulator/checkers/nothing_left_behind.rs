@@ -1,5 +1,7 @@
-//! P8: brokers keep no connections, producers or consumers of clients that have disconnected.
+//! P8: brokers keep no connections, producers or consumers of clients that have disconnected, and no topics
+//! that another broker has taken over.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::broker::SubscriptionStats;
@@ -8,7 +10,7 @@ use crate::node::Node;
 /// Returns the number of objects checked, or a description of those left. All clients must have
 /// disconnected.
 pub async fn nothing_left_behind(nodes: &[Arc<Node>]) -> Result<u64, String> {
-    let mut compared = 0;
+    let (mut compared, mut loaded) = (0, BTreeSet::new());
     for node in nodes {
         let (Some(counts), Some(broker)) = (node.pulsar_counts(), node.broker()) else { continue };
         compared += counts.connections_closed;
@@ -16,6 +18,9 @@ pub async fn nothing_left_behind(nodes: &[Arc<Node>]) -> Result<u64, String> {
             return Err(format!("{} Pulsar connections are still open", counts.active_connections));
         }
         for topic in broker.loaded_topics() {
+            if !loaded.insert(topic.name().to_string()) {
+                return Err(format!("two brokers have {} loaded", topic.name()));
+            }
             let stats = topic.stats().await;
             compared += 1 + stats.subscriptions.len() as u64;
             // Brokers keep their own producers to the topics of the transaction coordinators.

@@ -9,7 +9,7 @@ use crate::bookie::{BookieConfig, inspect};
 use crate::reached;
 use crate::runtime::sim::{ClockFace, LinkSettings, SimNode};
 use crate::simulator::clock_fault::{ClockError, ClockFault};
-use crate::simulator::cluster::Cluster;
+use crate::simulator::cluster::{Cluster, FREE_SPACE_LOW_BYTES};
 use crate::simulator::plan::FaultKind;
 
 /// Steps of a wall clock in milliseconds: seconds, hours and years, in both directions.
@@ -72,7 +72,12 @@ impl Nemesis {
             }
             FaultKind::BitRot => self.bit_rot(cluster),
             FaultKind::DiskFull => {
-                if machine.set_disk(|disk| disk.capacity = 1) {
+                let mut capacity = 1;
+                if self.leaves_space {
+                    let used: u64 = machine.files().iter().map(|(_, length)| length).sum();
+                    capacity += used + self.below(2 * FREE_SPACE_LOW_BYTES);
+                }
+                if machine.set_disk(|disk| disk.capacity = capacity) {
                     self.lasts(100, 5_000, Heal::Disk(machine));
                 }
             }
@@ -98,7 +103,7 @@ impl Nemesis {
         }
     }
 
-    /// Omissions the power of one node or of all nodes. Synced data must survive both.
+    /// Cuts the power of one node or of all nodes. Synced data must survive both.
     fn power_loss(&mut self, target: usize, cluster: &mut Cluster) {
         if self.below(4) != 0 {
             return self.crash_some_time(target, CrashKind::PowerLoss, cluster);

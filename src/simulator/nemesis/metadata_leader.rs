@@ -30,7 +30,7 @@ impl Nemesis {
         }
     }
 
-    /// Omissions the leader off from the other members in one direction. Its clients still reach
+    /// Cuts the leader off from the other members in one direction. Its clients still reach
     /// it.
     fn cut_leader(&mut self, leader: &SimNode, cluster: &Cluster) {
         let is_deaf = self.below(2) == 0;

@@ -70,6 +70,8 @@ pub struct Nemesis {
     interval: Duration,
     /// The only clock fault to inject, if restricted.
     clock: Option<ClockFault>,
+    /// True if a full disk has a little space left.
+    leaves_space: bool,
     /// Time of the next strike.
     next: Duration,
     /// Number of strikes so far, including those left out.
@@ -104,6 +106,7 @@ impl Nemesis {
             kinds: plan.faults.clone(),
             interval: plan.fault_interval,
             clock: plan.clock,
+            leaves_space: plan.is_tight,
             next: world.now() + plan.fault_interval,
             number: 0,
             drawn: 0,

@@ -154,6 +154,18 @@ impl BookiePromises {
         }
     }
 
+    /// Returns every ledger that the bookie was asked about, with its creator.
+    pub(super) const fn creators(&self) -> &BTreeMap<LedgerId, CreatorToken> {
+        &self.creators
+    }
+
+    /// Returns the entries that the bookie must have, each with the length of its payload.
+    pub(super) fn stored(&self) -> impl Iterator<Item = (LedgerId, EntryId, usize)> {
+        let kept = self.ledgers.values().filter(|ledger| !ledger.is_gone);
+        let added = kept.flat_map(|one| one.added.iter().filter_map(|id| one.sent.get(id)));
+        added.map(|entry| (entry.ledger, entry.entry, entry.payload.len()))
+    }
+
     fn ledger(&mut self, id: LedgerId) -> &mut Ledger {
         self.ledgers.entry(id).or_default()
     }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use super::bookie::{AllExist, BookiePromises};
 use super::damage::damage_is_noticed;
 use super::member::{LogState, MemberPromises};
+use super::upkeep::upkeep_keeps_promises;
 use super::{Moment, NodeFact, NodePromises};
 use crate::bookie::{Bookie, BookieConfig};
 use crate::metadata::consensus::{Entry, Machine, MemberId, Membership, SnapshotMark};
@@ -15,7 +16,7 @@ use crate::metadata::{MemberObserver, Observer, ReplicatedConfig, ReplicatedMeta
 use crate::node::NodeConfig;
 use crate::runtime::Runtime;
 use crate::runtime::mix;
-use crate::runtime::sim::{CrashPoint, CrashState, World};
+use crate::runtime::sim::{CrashPoint, CrashState, World, WorldSettings};
 use crate::simulator::checkers::Finding;
 use crate::simulator::own_thread::{on_thread, without_latency};
 
@@ -23,14 +24,22 @@ use crate::simulator::own_thread::{on_thread, without_latency};
 const NAMED_MAX: usize = 6;
 /// Time limit of one start.
 const START_LIMIT: Duration = Duration::from_secs(60);
+/// Time limit of all checks. A bookie's timers cost processor time while a check waits in vain.
+const CHECKS_LIMIT: Duration = Duration::from_secs(3600);
 
 /// Checks every recorded moment. Draws no randomness of the run.
 pub fn outlives_power_loss(promises: &NodePromises, seed: u64) -> Finding {
     let finding = Mutex::new(Finding::new("outlives_power_loss", "P1"));
     let ended = on_thread(|| {
         let work = |world| every_moment(world, promises, &finding);
-        let report = World::run_report(seed, without_latency(), work);
-        report.panics.first().map(|panic| format!("task {} panicked: {}", panic.task, panic.text))
+        let report = World::run_report(
+            seed,
+            WorldSettings { time_limit: CHECKS_LIMIT, ..without_latency() },
+            work,
+        );
+        let panic = report.panics.first();
+        let panic = panic.map(|panic| format!("task {} panicked: {}", panic.task, panic.text));
+        panic.or_else(|| report.timed_out.then(|| "a request is never answered".to_owned()))
     });
     let mut finding = finding.into_inner();
     if let Some(detail) = ended.unwrap_or_else(Some) {
@@ -146,7 +155,7 @@ async fn every_moment(world: World, promises: &NodePromises, finding: &Mutex<Fin
     };
     let mut nodes: BTreeMap<u32, Node> = BTreeMap::new();
     let mut taken = 0;
-    // The first bookie from this moment on is damaged, too.
+    // The first bookie from this moment on also goes on alone, with and without damage.
     let mut damage_from = Some(moments.len() * 2 / 3);
     for (number, moment) in moments.iter().enumerate() {
         for (node, fact) in &facts[taken..moment.facts] {
@@ -159,8 +168,11 @@ async fn every_moment(world: World, promises: &NodePromises, finding: &Mutex<Fin
         if let Some(config) = node.bookie_config()
             && damage_from.take_if(|from| *from <= number).is_some()
         {
-            let noticed = damage_is_noticed(&world, &moment.point, config, node.bookie.clone());
+            let (point, promises) = (&moment.point, &node.bookie);
+            let noticed = damage_is_noticed(&world, point, config.clone(), promises.clone());
             count("P7", Box::pin(noticed).await);
+            let kept = Box::pin(upkeep_keeps_promises(&world, point, config, promises.clone()));
+            count("P1", kept.await.map_err(|what| format!("a bookie goes on alone, and {what}")));
         }
     }
 }

@@ -56,7 +56,7 @@ pub(super) async fn damage_is_noticed(
     Ok(compared)
 }
 
-fn all_kept(point: &CrashPoint) -> Surviving {
+pub(super) fn all_kept(point: &CrashPoint) -> Surviving {
     point.surviving(&vec![0; point.unsynced().len()])
 }
 

@@ -8,6 +8,7 @@ mod check;
 mod damage;
 pub mod member;
 mod sample;
+mod upkeep;
 
 use parking_lot::Mutex;
 use std::sync::Arc;

@@ -19,8 +19,10 @@ const BODY_BYTES: usize = 32;
 /// Sends damaged frames until stopped.
 pub async fn damage(context: WorkloadContext, topic: String, number: u64) {
     let random = context.runtime.random.fork_numbered("damage", number);
-    while !context.stop.is_triggered() {
-        let session = damage_once(&context, &topic, &random).await;
+    // This client makes no lookups, so it tries the brokers in turn.
+    let mut brokers = context.broker.split(',').cycle();
+    while let Some(broker) = brokers.next().filter(|_| !context.stop.is_triggered()) {
+        let session = damage_once(&context, broker, &topic, &random).await;
         context.ended("damaged producer", session);
         context.runtime.clock.sleep(PAUSE).await;
     }
@@ -28,11 +30,11 @@ pub async fn damage(context: WorkloadContext, topic: String, number: u64) {
 
 async fn damage_once(
     context: &WorkloadContext,
+    broker: &str,
     topic: &str,
     random: &crate::runtime::Random,
 ) -> Result<(), SessionError> {
-    let mut connection =
-        RawConnection::connect(&context.runtime, &context.broker, STEP_LIMIT).await?;
+    let mut connection = RawConnection::connect(&context.runtime, broker, STEP_LIMIT).await?;
     connection.handshake().await?;
     let producer = proto::CommandProducer {
         topic: topic.to_owned(),

@@ -9,6 +9,7 @@ mod guests;
 mod join;
 mod kafka;
 mod ledgers;
+mod maintenance;
 mod publish;
 mod quiet_topics;
 mod registers;
@@ -29,6 +30,7 @@ pub use guests::{TOKEN_KEY, access_for_guests, change_permission, revoke_tokens,
 pub use join::{JOINERS, join};
 pub use kafka::{KAFKA_CLIENTS, KafkaClient, KafkaStep};
 pub use ledgers::use_ledgers;
+pub use maintenance::maintain;
 pub use publish::{check_writable, publish};
 pub use quiet_topics::{read_quiet_topic, visit_quiet_topic};
 pub use registers::{read_registers, use_registers, watch_registers};

@@ -44,7 +44,14 @@ async fn append_once(
     let facts = facts?;
     if random.chance(0.05) {
         let first = facts.next_number.saturating_sub(random.below(KEPT_MAX));
-        let _ = clock.timeout(LIMIT, client.trim(first)).await;
+        {
+            let asked = &mut context.history.lock().streams.trim_asked_max;
+            *asked = first.max(*asked);
+        }
+        if let Ok(Ok(_)) = clock.timeout(LIMIT, client.trim(first)).await {
+            let at = context.stamp();
+            context.history.lock().streams.trims.push((at, first));
+        }
     }
     let token = match random.below(10) {
         0 => Some(facts.token + 1),
