@@ -2,6 +2,9 @@
 const { Kafka, CompressionTypes } = require("kafkajs");
 const readline = require("readline");
 
+// Lines for a full pipe would wait in memory, and be lost with a member that is killed after it has committed their records.
+process.stdout._handle.setBlocking(true);
+
 const kafka = new Kafka({ brokers: process.argv[3].split(",") });
 const show = ({ partition, message }) => console.log(`record ${partition} ${message.offset} ${message.key} ${message.value}`);
 let member;
