@@ -7,11 +7,9 @@ holds all of it, and each mutant is woken in processes of its own.
     run.py test K/N PATTERN   wake each mutant (of the K-th of N parts, with such a name) against the tests that come by it
     run.py again PATTERN      the same for the survivors only
     run.py table              count by folder, and name the survivors
-    run.py sample COUNT KEY   draw so many mutants by KEY, build only them, and try seeds, then all tests; continues if repeated
-    run.py score              print the table of the sample
 """
 
-import hashlib, json, os, random, re, shutil, signal, subprocess, sys, time, tomllib
+import concurrent.futures, json, os, random, re, signal, subprocess, sys, tempfile, time
 from collections import Counter, defaultdict
 from pathlib import Path
 
@@ -21,14 +19,12 @@ WORK = Path(os.environ.get("SEAWALL_MUTATION_DIR", ROOT / "target/mutation"))
 COPY, TARGET, LIST, UNVIABLE = WORK / "copy", WORK / "target", WORK / "mutants.json", WORK / "unviable.json"
 BINARIES, TESTS, RESULTS = WORK / "binaries.json", WORK / "tests.json", WORK / "results.jsonl"
 NO_PLACE = "no place for a switch"
-# Our code a little optimised: it is built once and run some ten thousand times.
-PROFILE = ["--config", "profile.dev.package.seawall.opt-level=1"]
+JOBS = int(os.environ.get("SEAWALL_JOBS", os.cpu_count()))
+# Unit tests do little work, and optimizing the library a second time would double the build.
+UNOPTIMIZED = ["--config", "profile.proof.package.seawall.opt-level=0"]
 MEMORY = 6 << 30  # bytes of address space: a mutant that never stops may eat without end
 SECONDS = float(os.environ.get("SEAWALL_MUTATION_SECONDS", "60"))  # of tests against one mutant
 SEEDS = int(os.environ.get("SEAWALL_MUTATION_SEEDS", "16"))  # of the swarm, each a test
-SAMPLE = WORK / "sample.json"
-SAMPLE_SEEDS = int(os.environ.get("SEAWALL_MUTATION_SAMPLE_SEEDS", "300"))
-OVERDRAW = 3  # mutants drawn for each one of a sample, because many do not compile
 FOLDERS = ["src/ledger", "src/bookie", "src/metadata", "src/broker/cursor", "src/broker/managed_ledger", "src/broker/ownership",
            "src/broker/topic_state"]
 
@@ -46,11 +42,19 @@ def save(path, value):
     path.with_suffix(".part").rename(path)
 
 
-def cargo(*arguments, capture=False):
+def cargo(*arguments):
+    """Returns whether cargo succeeded, and its messages."""
     environment = dict(os.environ, CARGO_TARGET_DIR=str(TARGET))
     environment.pop("RUSTFLAGS", None)
-    return subprocess.run([os.environ.get("CARGO", "cargo"), *arguments], cwd=COPY, env=environment, text=True,
-                          stdout=subprocess.PIPE if capture else None)
+    command = [os.environ.get("CARGO", "cargo"), *arguments, "--profile", "proof", "--message-format=json"]
+    done = subprocess.run(command, cwd=COPY, env=environment, text=True, stdout=subprocess.PIPE)
+    return done.returncode == 0, [json.loads(line) for line in done.stdout.splitlines()]
+
+
+def executables(messages):
+    """Returns the programs that cargo has built, by name."""
+    name = lambda target: target["name"] + ("-unit" if target["kind"] == ["lib"] else "")
+    return {name(message["target"]): message["executable"] for message in messages if message.get("executable")}
 
 
 def switch(dropped):
@@ -58,7 +62,7 @@ def switch(dropped):
     listed = subprocess.check_output(["git", "ls-files", "-co", "--exclude-standard"], cwd=ROOT, text=True)
     for name in filter(lambda name: (ROOT / name).is_file(), listed.splitlines()):
         (COPY / name).parent.mkdir(parents=True, exist_ok=True)
-        shutil.copyfile(ROOT / name, COPY / name)
+        (COPY / name).write_bytes((ROOT / name).read_bytes())
     lib = COPY / "src/lib.rs"
     lib.write_text(lib.read_text() + "\n#[allow(missing_docs)]\npub mod switched;\n")
     (WORK / "dropped.json").write_text(json.dumps(sorted(dropped)))
@@ -66,105 +70,110 @@ def switch(dropped):
     return json.loads(subprocess.check_output([tool, ROOT, COPY, LIST, WORK / "dropped.json"], text=True))
 
 
-def guilty(map_of_file, start, end):
-    """The mutants to blame for an error at these bytes: whose text it is in, else all values of its function."""
-    inside = [number for low, high, number in map_of_file["ranges"] if low <= start and end <= high]
-    if inside:
-        return inside
-    out, original = max(pair for pair in map_of_file["origin"] if pair[0] <= start)
-    place = original + start - out
-    around = [(high - low, numbers) for low, high, numbers in map_of_file["functions"] if low <= place <= high]
-    return min(around)[1] if around else []
+def guilty(files, spans):
+    """Returns the mutants to blame for an error: those whose text it points to, or else all values of its function."""
+    places = [(span, files[span["file_name"]]) for span in spans if span["file_name"] in files]
+    for is_primary in (True, False):
+        inside = [number for span, file in places for low, high, number in file["ranges"]
+                  if span["is_primary"] == is_primary and low <= span["byte_start"] and span["byte_end"] <= high]
+        if inside:
+            return inside
+    for start, file in ((span["byte_start"], file) for span, file in places if span["is_primary"]):
+        out, original = max(pair for pair in file["origin"] if pair[0] <= start)
+        place = original + start - out
+        if around := [(high - low, numbers) for low, high, numbers in file["functions"] if low <= place <= high]:
+            return min(around)[1]
+    return []
 
 
-def build(count=None, key=""):
-    """Builds all mutants, or the first `count` that compile in the random order of `key`. Returns their numbers."""
-    SAMPLE.unlink(missing_ok=True)
+def build_program(count=None, key=""):
+    """Builds the program with all mutants, or with the first `count` in the random order of `key`. Returns the numbers of those
+    that compile."""
     COPY.mkdir(parents=True, exist_ok=True)
     before = names() if LIST.exists() else []
-    with LIST.open("w") as out:
-        subprocess.run(["cargo", "mutants", "--list", "--json"], cwd=ROOT, stdout=out, check=True)
+    mutants = json.loads(subprocess.check_output(["cargo", "mutants", "--list", "--json"], cwd=ROOT))
     if count:
-        drawn = json.loads(LIST.read_text())
-        random.Random(key).shuffle(drawn)
-        LIST.write_text(json.dumps(drawn[:OVERDRAW * count]))
+        random.Random(key).shuffle(mutants)
+        del mutants[count:]
+    save(LIST, mutants)
     subprocess.run(["cargo", "build", "--quiet", "--manifest-path", HERE / "switch/Cargo.toml",
                     "--target-dir", WORK / "switch"], check=True)
-    dropped, unplaced = {}, set()
-    if not count and names() == before and UNVIABLE.exists():
+    dropped = {}
+    if names() == before and UNVIABLE.exists():
         known = json.loads(UNVIABLE.read_text())
         dropped = {int(number): why for number, why in known.items() if why != NO_PLACE}
     else:
-        TESTS.unlink(missing_ok=True)
-        RESULTS.unlink(missing_ok=True)
+        for stale in (UNVIABLE, TESTS, RESULTS):
+            stale.unlink(missing_ok=True)
     while True:
         laid = switch(dropped)
-        unplaced = set(laid["unplaced"])
-        check = cargo("check", "--lib", "--message-format=json", *PROFILE, capture=True)
-        if check.returncode == 0:
+        is_built, messages = cargo("build")
+        if is_built:
             break
         new, unexplained = {}, []
-        for line in check.stdout.splitlines():
-            message = json.loads(line).get("message")
+        for message in (one.get("message") for one in messages):
             if not isinstance(message, dict) or message["level"] != "error" or not message["spans"]:
                 continue
-            blamed = []
-            for span in message["spans"]:
-                file = laid["files"].get(span["file_name"])
-                if file and span["is_primary"]:
-                    blamed += guilty(file, span["byte_start"], span["byte_end"])
-            new.update({number: message["message"] for number in blamed})
+            blamed = guilty(laid["files"], message["spans"])
+            new.update({number: message["message"] for number in blamed if number not in dropped})
             if not blamed:
                 unexplained.append(message["rendered"])
         print(f"{len(new)} do not compile", flush=True)
         if not new:
             sys.exit("errors that no mutant explains:\n" + "\n".join(unexplained))
         dropped.update(new)
-    mutants = json.loads(LIST.read_text())
-    UNVIABLE.write_text(json.dumps(
-        {**{str(number): why for number, why in dropped.items()},
-         **{str(number): NO_PLACE for number in unplaced}}, indent=1))
-    print(f"{len(mutants)} mutants, {len(dropped)} do not compile, {len(unplaced)} could not be placed", flush=True)
-    viable = [number for number in range(len(mutants)) if number not in dropped and number not in unplaced][:count]
-    if count:
-        switch(set(range(len(mutants))) - set(viable))
-    done = cargo("test", "--no-run", "--message-format=json", *PROFILE, capture=True)
-    built = {}
-    for line in done.stdout.splitlines():
-        said = json.loads(line)
-        if said.get("executable"):
-            built[said["target"]["name"] + ("" if said["target"]["kind"] != ["lib"] else "-unit")] = said["executable"]
-    if done.returncode != 0:
-        sys.exit("the tests do not build")
-    BINARIES.write_text(json.dumps(built, indent=1))
-    print(built)
-    return viable
+        save(UNVIABLE, dropped)
+    print(f"{len(mutants)} mutants, {len(dropped)} do not compile, {len(laid['unplaced'])} could not be placed", flush=True)
+    dropped.update(dict.fromkeys(laid["unplaced"], NO_PLACE))
+    save(UNVIABLE, dropped)
+    save(BINARIES, executables(messages))
+    return [number for number in range(len(mutants)) if number not in dropped]
 
 
-def run(command, seconds, mutant=None, seen=None):
-    """How it ended and how long it took: passed, failed or timeout. A busy machine shall make no time-out, so what is
-    limited is processor time, and the time on the clock six times farther away."""
-    environment = dict(os.environ, RUST_BACKTRACE="0", CARGO_MANIFEST_DIR=str(COPY), PROPTEST_DISABLE_FAILURE_PERSISTENCE="1")
-    environment.pop("SEAWALL_SWITCH", None)
-    if mutant is not None:
-        environment["SEAWALL_SWITCH"] = str(mutant)
+def build_tests():
+    built = json.loads(BINARIES.read_text())
+    for what in (["--test", "sim-tests", "--test", "proptests"], ["--lib", *UNOPTIMIZED]):
+        is_built, messages = cargo("test", "--no-run", *what)
+        if not is_built:
+            sys.exit("the tests do not build")
+        built.update(executables(messages))
+    save(BINARIES, built)
+
+
+def run(command, seconds, mutant="", seen=None):
+    """Returns how the command ended (passed, failed or timeout), its processor time and its output. The limit is on processor
+    time, so that a busy machine causes no timeout; the limit on real time is ten times as high."""
+    environment = dict(os.environ, RUST_BACKTRACE="0", CARGO_MANIFEST_DIR=str(COPY), PROPTEST_DISABLE_FAILURE_PERSISTENCE="1",
+                       PROPTEST_MAX_SHRINK_ITERS="0", SEAWALL_SWITCH=str(mutant))
     if seen:
         environment["SEAWALL_SWITCH_SEEN"] = str(seen)
-    began = time.monotonic()
-    with (WORK / "last_output").open("w") as out:
-        child = subprocess.Popen(["prlimit", f"--as={MEMORY}", f"--cpu={int(seconds) + 1}", "--core=0", *command], cwd=COPY, env=environment,
-                                 stdout=out, stderr=subprocess.STDOUT, start_new_session=True)
-        try:
-            code = child.wait(timeout=6 * seconds)
-            ended = "passed" if code == 0 else "timeout" if -code in (signal.SIGXCPU, signal.SIGKILL) else "failed"
-        except subprocess.TimeoutExpired:
-            ended = "timeout"
+    limits = ["timeout", "--signal=KILL", str(10 * seconds), "prlimit", f"--as={MEMORY}", f"--cpu={int(seconds) + 1}", "--core=0"]
+    with tempfile.TemporaryFile("w+", errors="replace") as out:
+        child = subprocess.Popen([*limits, *command], cwd=COPY, env=environment, stdout=out, stderr=subprocess.STDOUT, start_new_session=True)
+        _, status, usage = os.wait4(child.pid, 0)
+        child.returncode = code = os.waitstatus_to_exitcode(status)
         try:
             os.killpg(child.pid, signal.SIGKILL)
         except ProcessLookupError:
             pass
-        child.wait()
-    return ended, time.monotonic() - began
+        out.seek(0)
+        ended = "passed" if code == 0 else "timeout" if -code in (signal.SIGXCPU, signal.SIGKILL) else "failed"
+        return ended, usage.ru_utime + usage.ru_stime, out.read()
+
+
+def reaching(command, seconds):
+    """Runs a command with no mutant awake. Returns what `run` does, and the mutants that it reached."""
+    with tempfile.NamedTemporaryFile("r") as seen:
+        return *run(command, seconds, seen=seen.name), sorted({int(line) for line in seen})
+
+
+def in_parallel(work, items):
+    """Yields the results of `work` in the order of the items."""
+    pool = concurrent.futures.ThreadPoolExecutor(JOBS)
+    try:
+        yield from pool.map(work, items)
+    finally:
+        pool.shutdown(cancel_futures=True)
 
 
 def command(built, binary, names):
@@ -187,26 +196,26 @@ def measure(seeds=SEEDS):
         wanted += [(binary, test) for test in tests if not test.startswith(("tidy", "fidelity"))]
     if "seawall" in built:
         wanted += [("seeds", str(seed)) for seed in range(seeds)]
-    measured, seen = [], WORK / "seen"
-    for binary, test in wanted:
-        one = known.get((binary, test))
-        if one is None:
-            seen.unlink(missing_ok=True)
-            ended, seconds = run(command(built, binary, [test]), 120, seen=seen)
-            by = sorted({int(line) for line in seen.read_text().split()}) if seen.exists() else []
-            one = {"binary": binary, "test": test, "ended": ended, "seconds": round(seconds, 3), "by": by}
-            if ended != "passed":
-                print(f"not used, {ended} with none awake: {binary} {test}", flush=True)
-            known[binary, test] = one
-            save(TESTS, list(known.values()))
+
+    def measured_once(key):
+        if key in known:
+            return known[key]
+        ended, seconds, _, by = reaching(command(built, key[0], [key[1]]), 120)
+        return {"binary": key[0], "test": key[1], "ended": ended, "seconds": round(seconds, 3), "by": by}
+
+    measured = []
+    for one in in_parallel(measured_once, wanted):
         measured.append(one)
+        if one["ended"] != "passed":
+            print(f"not used, {one['ended']} with none awake: {one['binary']} {one['test']}", flush=True)
+        if len(measured) % 50 == 0:
+            save(TESTS, [*known.values(), *measured])
     save(TESTS, measured)
     used = [one for one in measured if one["ended"] == "passed" and one["by"]]
     print(f"{len(measured)} tests in {sum(one['seconds'] for one in measured):.0f} s, {len(used)} come by a mutant")
 
 
-def first_failure(binary, names):
-    text = (WORK / "last_output").read_text(errors="replace")
+def first_failure(binary, names, text):
     found = re.search(r"^test (\S+) \.\.\. FAILED", text, re.M)
     return found.group(1) if found else f"seed {names[0]}" if binary == "seeds" else names[0]
 
@@ -224,9 +233,9 @@ def hunt(number, tests, kills, seconds_max=SECONDS):
                 expected += one["seconds"]
         left = [one for one in left if one not in batch]
         names = [one["test"] for one in batch]
-        ended, seconds = run(command(built, binary, names), 2 + 4 * expected, mutant=number)
+        ended, _, output = run(command(built, binary, names), 5 + 4 * expected, number)
         if ended != "passed":
-            test = first_failure(binary, names)
+            test = first_failure(binary, names, output)
             kills[test] += 1
             return {"ended": {"failed": "caught", "timeout": "timeout"}[ended], "by": binary, "test": test}
         spent, ran = spent + expected, ran + len(batch)
@@ -286,58 +295,11 @@ def table():
             print(one["name"], f"({one['ran']} of {one['of']} tests)")
 
 
-def sample(count, key):
-    sources = sorted(path for name in ("src", "sim-tests", "proptests") for path in (ROOT / name).rglob("*.rs"))
-    drawn = [int(count), key, SAMPLE_SEEDS, hashlib.sha256(b"".join(map(Path.read_bytes, sources))).hexdigest()]
-    state = json.loads(SAMPLE.read_text()) if SAMPLE.exists() else {}
-    if state.get("drawn") != drawn:
-        state = {"drawn": drawn, "numbers": build(int(count), key), "verdicts": {}}
-        save(SAMPLE, state)
-    measure(SAMPLE_SEEDS)
-    sound = [one for one in json.loads(TESTS.read_text()) if one["ended"] == "passed"]
-    kills, listed = Counter(), names()
-    for number in state["numbers"]:
-        if listed[number] in state["verdicts"]:
-            continue
-        for stage in ("seeds", "tests"):
-            reaching = [one for one in sound if number in one["by"] and (one["binary"] == "seeds") == (stage == "seeds")]
-            said = hunt(number, reaching, kills, float("inf"))
-            if said["ended"] != "survived":
-                break
-        state["verdicts"][listed[number]] = {**said, "stage": stage}
-        save(SAMPLE, state)
-        print(said["ended"], listed[number], said.get("test", ""), flush=True)
-    score()
-
-
-def score():
-    state, mutants = json.loads(SAMPLE.read_text()), json.loads(LIST.read_text())
-    reasons = tomllib.loads((HERE / "excluded.toml").read_text())
-    counts, notes = defaultdict(Counter), []
-    for mutant in (mutants[number] for number in state["numbers"]):
-        name = mutant["name"]
-        said = state["verdicts"].get(name)
-        if said is None:
-            column = "not tried"
-        elif said["ended"] != "survived":
-            column = "by " + said["stage"]
-        else:
-            column = "excluded" if reasons.get(name, "").strip() else "survived"
-            notes.append(f"{column}: {name} {reasons.get(name, '')}")
-        counts[folder(mutant["file"])][column] += 1
-        counts["all"][column] += 1
-    columns = ["by seeds", "by tests", "survived", "excluded", "not tried"]
-    print("| folder | mutants |", " | ".join(columns), "|")
-    print("| --- " * (len(columns) + 2) + "|")
-    for name in [*FOLDERS, "all"]:
-        print(f"| {name} | {counts[name].total()} |", " | ".join(str(counts[name][column]) for column in columns), "|")
-    seeds, tests, survived, excluded, _ = (counts["all"][column] for column in columns)
-    if judged := seeds + tests + survived:
-        print(f"{seeds / judged:.0%} by seeds, {(seeds + tests) / judged:.0%} by seeds and tests, {excluded / (judged + excluded):.0%} excluded")
-    print(*sorted(notes), sep="\n")
+def build():
+    build_program()
+    build_tests()
 
 
 if __name__ == "__main__":
-    todo = {"build": build, "measure": measure, "test": test, "again": lambda pattern="": test(pattern=pattern, again=True), "table": table,
-            "sample": sample, "score": score}
+    todo = {"build": build, "measure": measure, "test": test, "again": lambda pattern="": test(pattern=pattern, again=True), "table": table}
     todo[sys.argv[1]](*sys.argv[2:])
