@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Scores seeds and tests against a random sample of mutants (docs/internals/mutation.md). Each step can be interrupted, and
-continues where it stopped.
+"""Scores seeds and tests against a random sample of mutants (docs/internals/mutation.md). `draw` begins a new sample;
+the other steps can be interrupted, and continue where they stopped.
 
     sample.py draw COUNT KEY   draw so many mutants by KEY, any text, and build the program with them
     sample.py seeds [SECONDS]  try 300 swarm seeds on each mutant until one fails, or for so much processor time each
@@ -14,7 +14,7 @@ from collections import Counter, defaultdict
 import run
 
 STATE = run.WORK / "sample.json"
-OVERDRAW = 2  # mutants drawn for each one of a sample, because a third do not compile
+OVERDRAW = 2  # mutants drawn for each one of a sample, because many do not compile
 SEEDS = 300
 HANG_FACTOR, HANG_SECONDS = 10, 10  # a run hangs after so many times its usual processor time, plus these seconds
 
