@@ -13,15 +13,14 @@ import concurrent.futures, json, os, random, re, signal, subprocess, sys, tempfi
 from collections import Counter, defaultdict
 from pathlib import Path
 
+from planted import JOBS, UNOPTIMIZED
+
 ROOT = Path(__file__).resolve().parents[2]
 HERE = Path(__file__).resolve().parent
 WORK = Path(os.environ.get("SEAWALL_MUTATION_DIR", ROOT / "target/mutation"))
 COPY, TARGET, LIST, UNVIABLE = WORK / "copy", WORK / "target", WORK / "mutants.json", WORK / "unviable.json"
 BINARIES, TESTS, RESULTS = WORK / "binaries.json", WORK / "tests.json", WORK / "results.jsonl"
 NO_PLACE = "no place for a switch"
-JOBS = int(os.environ.get("SEAWALL_JOBS", os.cpu_count()))
-# Unit tests do little work, and optimizing the library a second time would double the build.
-UNOPTIMIZED = ["--config", "profile.proof.package.seawall.opt-level=0"]
 MEMORY = 6 << 30  # bytes of address space: a mutant that never stops may eat without end
 SECONDS = float(os.environ.get("SEAWALL_MUTATION_SECONDS", "60"))  # of tests against one mutant
 SEEDS = int(os.environ.get("SEAWALL_MUTATION_SEEDS", "16"))  # of the swarm, each a test
