@@ -1,7 +1,7 @@
 //! The outbound queue of one connection, limited by bytes, and the task that writes it.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::io;
+use std::io::{self, IoSlice};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::Poll;
@@ -19,8 +19,10 @@ use crate::{invariant, reached};
 const ITEMS_MAX: usize = 4096;
 /// Items are combined into writes of up to this many bytes.
 const GATHERED_MAX: usize = 128 * 1024;
-/// Parts of at least this size are written without copying.
+/// Items of at least this size are written without copying, if they have one part or the stream takes many.
 const DIRECT_MIN: usize = 32 * 1024;
+/// Parts of one vectored write. The kernel allows 1,024.
+const PARTS_MAX: usize = 512;
 /// The maximum number of times a write waits for other tasks that are about to queue responses.
 const ROUNDS_MAX: usize = 16;
 /// The number of consecutive rounds without a new response that ends the wait.
@@ -30,8 +32,8 @@ const STOP_LIMIT: Duration = Duration::from_secs(5);
 
 /// One item for the writer.
 pub enum Outgoing {
-    /// Bytes, and the rest of the last frame if it is too large to copy.
-    Frames(Bytes, Option<Bytes>),
+    /// Frames, and the bodies that were left out of them, each with its offset there.
+    Frames(Bytes, Vec<(usize, Bytes)>),
     /// Call this once everything queued before is written.
     Written(Box<dyn FnOnce() + Send>),
     /// Write everything queued before and close.
@@ -41,10 +43,19 @@ pub enum Outgoing {
 impl Outgoing {
     fn length(&self) -> usize {
         match self {
-            Self::Frames(head, tail) => head.len() + tail.as_ref().map_or(0, Bytes::len),
+            Self::Frames(frames, bodies) => parts(frames, bodies).map(<[u8]>::len).sum(),
             Self::Written(_) | Self::End => 0,
         }
     }
+}
+
+/// Returns frames and their bodies in the order of the wire.
+fn parts<'a>(frames: &'a [u8], bodies: &'a [(usize, Bytes)]) -> impl Iterator<Item = &'a [u8]> {
+    let (mut from, last) = (0, bodies.last().map_or(0, |(offset, _)| *offset));
+    let pairs = bodies.iter().flat_map(move |(offset, body)| {
+        [&frames[std::mem::replace(&mut from, *offset)..*offset], &body[..]]
+    });
+    pairs.chain([&frames[last..]]).filter(|part| !part.is_empty())
 }
 
 /// The sending side of the queue. Deliveries are limited by [`Outbox::has_room`], responses by the
@@ -74,8 +85,13 @@ pub fn outbox(bytes_max: usize) -> (Outbox, Mailbox<Outgoing>) {
 
 impl Outbox {
     /// Queues encoded frames. They are dropped if the connection has ended.
-    pub fn push(&self, head: Bytes, tail: Option<Bytes>) {
-        let outgoing = Outgoing::Frames(head, tail);
+    pub fn push(&self, frames: Bytes) {
+        self.push_with_bodies(frames, Vec::new());
+    }
+
+    /// Queues frames whose bodies were not copied into them. The offsets of the bodies must rise.
+    pub fn push_with_bodies(&self, frames: Bytes, bodies: Vec<(usize, Bytes)>) {
+        let outgoing = Outgoing::Frames(frames, bodies);
         self.bytes.fetch_add(outgoing.length(), Ordering::SeqCst);
         let _ = self.sender.send_unbounded(outgoing);
     }
@@ -177,8 +193,9 @@ impl<S: AsyncWrite + Unpin, R: Fn(u64)> Writer<S, R> {
         let mut calls = Vec::new();
         let mut has_more = true;
         for item in items {
-            let (head, tail) = match item {
-                Outgoing::Frames(head, tail) => (head, tail),
+            let length = item.length();
+            let (frames, bodies) = match item {
+                Outgoing::Frames(frames, bodies) => (frames, bodies),
                 Outgoing::Written(call) => {
                     calls.push(call);
                     continue;
@@ -188,32 +205,52 @@ impl<S: AsyncWrite + Unpin, R: Fn(u64)> Writer<S, R> {
                     break;
                 }
             };
-            for part in [Some(head), tail].into_iter().flatten() {
+            if length >= DIRECT_MIN && self.stream.is_write_vectored() {
+                self.write_gathered(&mut gathered).await?;
+                let mut slices: Vec<_> = parts(&frames, &bodies).map(IoSlice::new).collect();
+                for slices in slices.chunks_mut(PARTS_MAX) {
+                    self.write(slices).await?;
+                }
+                continue;
+            }
+            for part in parts(&frames, &bodies) {
                 if part.len() >= DIRECT_MIN {
-                    self.write(&gathered).await?;
-                    gathered.clear();
-                    self.write(&part).await?;
+                    self.write_gathered(&mut gathered).await?;
+                    self.write(&mut [IoSlice::new(part)]).await?;
                     continue;
                 }
-                gathered.extend_from_slice(&part);
+                gathered.extend_from_slice(part);
                 if gathered.len() >= GATHERED_MAX {
-                    self.write(&gathered).await?;
-                    gathered.clear();
+                    self.write_gathered(&mut gathered).await?;
                 }
             }
         }
-        self.write(&gathered).await?;
+        self.write_gathered(&mut gathered).await?;
         calls.into_iter().for_each(|call| call());
         Ok(has_more)
     }
 
-    async fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
-        if bytes.is_empty() {
-            return Ok(());
+    async fn write_gathered(&mut self, gathered: &mut BytesMut) -> io::Result<()> {
+        if !gathered.is_empty() {
+            self.write(&mut [IoSlice::new(gathered)]).await?;
+            gathered.clear();
         }
-        let stream = &mut self.stream;
+        Ok(())
+    }
+
+    async fn write(&mut self, mut parts: &mut [IoSlice<'_>]) -> io::Result<()> {
+        let (stream, length) = (&mut self.stream, parts.iter().map(|part| part.len()).sum());
         let mut writing = std::pin::pin!(async {
-            stream.write_all(bytes).await?;
+            while !parts.is_empty() {
+                let written = match &*parts {
+                    [only] => stream.write(only).await?,
+                    several => stream.write_vectored(several).await?,
+                };
+                if written == 0 {
+                    return Err(io::ErrorKind::WriteZero.into());
+                }
+                IoSlice::advance_slices(&mut parts, written);
+            }
             stream.flush().await
         });
         match futures_util::poll!(writing.as_mut()) {
@@ -232,7 +269,7 @@ impl<S: AsyncWrite + Unpin, R: Fn(u64)> Writer<S, R> {
                 }
             }
         }
-        for consumer in self.outbox.written(bytes.len()) {
+        for consumer in self.outbox.written(length) {
             (self.resume)(consumer);
         }
         Ok(())

@@ -137,11 +137,11 @@ fn many_bad_connections_share_one_warning() {
 fn a_refused_consumer_is_resumed_when_half_is_written() {
     let (outbox, _queue) = outbox(100);
     assert!(outbox.has_room(1));
-    outbox.push(vec![0; 120].into(), None);
+    outbox.push(vec![0; 120].into());
     assert!(!outbox.has_room(1));
     assert!(outbox.written(60).is_empty());
     assert!(outbox.has_room(2));
-    outbox.push(vec![0; 140].into(), None);
+    outbox.push(vec![0; 140].into());
     assert!(!outbox.has_room(2));
     assert!(!outbox.is_over_limit());
     assert_eq!(outbox.written(160).into_iter().collect::<Vec<_>>(), [1, 2]);
@@ -196,7 +196,7 @@ async fn writes_for(topics: usize) -> usize {
             synced.recv().await.unwrap();
             tokio::task::yield_now().await;
             in_flight.remove(1, 1);
-            outbox.push(vec![0; 30].into(), None);
+            outbox.push(vec![0; 30].into());
         }));
     }
     tokio::task::yield_now().await;
@@ -216,6 +216,44 @@ async fn receipts_of_many_topics_are_written_together() {
     assert!(writes < 20, "{writes} writes for the receipts of 500 topics");
 }
 
+/// The pipe takes a few bytes at a time, so writes end within parts.
+#[tokio::test]
+async fn bodies_are_written_at_their_places_in_the_frames() {
+    let runtime = real::runtime();
+    let (stream, mut client) = tokio::io::duplex(777);
+    let (outbox, queue) = outbox(1 << 20);
+    let (outbox, mut expected) = (Arc::new(outbox), Vec::new());
+    for count in [0, 3, 700, 1, 2] {
+        let (mut frames, mut bodies) = (Vec::new(), Vec::new());
+        for number in 0..count {
+            let (head, body) =
+                (format!("<{number}>"), vec![number as u8; 40_000 / count / count + 60]);
+            frames.extend(head.bytes());
+            expected.extend(head.bytes().chain(body.iter().copied()));
+            bodies.push((frames.len(), body.into()));
+        }
+        for end in [&mut frames, &mut expected].into_iter().filter(|_| count % 2 == 0) {
+            end.push(b'.');
+        }
+        outbox.push_with_bodies(frames.into(), bodies);
+    }
+    outbox.end();
+    let writer = Writer {
+        stream,
+        outbox: Arc::clone(&outbox),
+        in_flight: Arc::new(InFlight::new(1000, 1000)),
+        clock: runtime.clock.clone(),
+        stop: Shutdown::new(),
+        write_limit: Duration::from_secs(60),
+        resume: |_| {},
+    };
+    runtime.tasks.spawn("writer", writer.run(queue));
+    let mut received = Vec::new();
+    tokio::io::AsyncReadExt::read_to_end(&mut client, &mut received).await.unwrap();
+    assert!(received == expected);
+    outbox.emptied().await;
+}
+
 /// A consumer that finds the outbox full waits until the writer resumes it.
 #[test]
 fn a_consumer_without_room_is_always_resumed() {
@@ -229,7 +267,7 @@ fn a_consumer_without_room_is_always_resumed() {
                 while !sending.has_room(7) {
                     woken.notified().await;
                 }
-                sending.push(Bytes::from_static(&[0; 60]), None);
+                sending.push(Bytes::from_static(&[0; 60]));
             }
             sending.end();
         });

@@ -106,7 +106,7 @@ pub(super) async fn serve(shared: Arc<Shared>, accepted: Accepted, open: Arc<Ope
 
 fn send(open: &OpenConnection, outbox: &Outbox, response: Bytes) {
     let bytes = response.len();
-    outbox.push(response, None);
+    outbox.push(response);
     if bytes > UNCHARGED_BYTES_MAX {
         let mut charge = open.charge();
         charge.set(bytes, true);

@@ -238,7 +238,7 @@ async fn pass_answers(
             }
         }
         let (done, written) = oneshot::channel::<()>();
-        client.outbox.push(frames.freeze(), None);
+        client.outbox.push(frames.freeze());
         client.outbox.when_written(|| drop(done));
         let _ = written.await;
     }

@@ -146,7 +146,7 @@ async fn from_other_broker(
         if received.map_err(io::Error::other)?? == 0 {
             return Ok(ConnectionEnd::Stopped);
         }
-        connection.outbox.push(taken(&mut buffer), None);
+        connection.outbox.push(taken(&mut buffer));
         connection.outbox.emptied().await;
         limit = connection.config.keep_alive * 2;
     }

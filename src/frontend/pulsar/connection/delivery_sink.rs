@@ -15,7 +15,7 @@ use crate::traces::DeliveryTraces;
 const UNASKED: u64 = u64::MAX;
 /// Entries up to this size are copied behind their frame header; larger entries are queued without
 /// copying.
-const COPIED_MAX: usize = 32 * 1024;
+const COPIED_MAX: usize = 512;
 
 #[derive(Default)]
 struct State {
@@ -130,7 +130,7 @@ impl ConsumerSink for DeliverySink {
             .iter()
             .map(|delivery| if copied(delivery) { delivery.client_bytes.len() + 64 } else { 64 })
             .sum();
-        let mut buffer = BytesMut::with_capacity(bytes);
+        let (mut buffer, mut bodies) = (BytesMut::with_capacity(bytes), Vec::new());
         for delivery in deliveries {
             let head = MessageHead {
                 consumer_id: self.consumer_id,
@@ -144,11 +144,11 @@ impl ConsumerSink for DeliverySink {
             if copied(&delivery) {
                 buffer.extend_from_slice(&delivery.client_bytes);
             } else {
-                self.outbox.push(buffer.split().freeze(), Some(delivery.client_bytes));
+                bodies.push((buffer.len(), delivery.client_bytes));
             }
         }
         if !buffer.is_empty() {
-            self.outbox.push(buffer.freeze(), None);
+            self.outbox.push_with_bodies(buffer.freeze(), bodies);
         }
         if let Some(written) = written {
             self.outbox.when_written(written);

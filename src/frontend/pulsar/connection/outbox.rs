@@ -23,7 +23,7 @@ impl Outbox {
     pub(in crate::frontend::pulsar) fn command(&self, command: &Command) {
         let mut buffer = BytesMut::new();
         encode_command(command, &mut buffer);
-        self.push(buffer.freeze(), None);
+        self.push(buffer.freeze());
     }
 
     pub(in crate::frontend::pulsar) fn error(

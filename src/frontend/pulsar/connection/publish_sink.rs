@@ -189,7 +189,7 @@ impl PublishSink {
             }
         }
         if !buffer.is_empty() {
-            self.outbox.push(buffer.freeze(), None);
+            self.outbox.push(buffer.freeze());
         }
     }
 
