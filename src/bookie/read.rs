@@ -144,10 +144,16 @@ async fn read_part(
     let entries_max = if ahead > 0 { u32::MAX } else { budget.entries };
     let bytes_max = ahead.max(budget.bytes + budget.bytes / 8);
     let (start, length, mut wanted) = run.part(first, entries_max, bytes_max);
-    let bytes = read_records(shared, run, start, start + length).await?;
-    let mut at = 0;
-    while wanted < run.end && at < length as usize {
-        let Some((header, payload)) = split_any_record(&bytes, at) else {
+    let pieces = read_records(shared, run, start, start + length).await?;
+    let (mut rest, mut at, mut left) = (&pieces[..], 0, length as usize);
+    while wanted < run.end && left > 0 {
+        if let [done, later @ ..] = rest
+            && at == done.len()
+        {
+            (rest, at) = (later, 0);
+        }
+        let Some((header, payload)) = rest.first().and_then(|piece| split_any_record(piece, at))
+        else {
             return corrupt(shared, run, wanted, "its header is damaged", out.is_empty());
         };
         let length = header.total_length();
@@ -162,25 +168,26 @@ async fn read_part(
             }
             if !budget.take(entry.payload.len()) {
                 if ahead > 0 {
-                    shared.read_cache.fill(run, wanted, &bytes[at..]);
+                    let unused = [&[rest[0].slice(at..)], &rest[1..]].concat();
+                    shared.read_cache.fill(run, wanted, &unused);
                 }
                 return Ok(false);
             }
             out.push(entry);
         }
-        at += length;
+        (at, left) = (at + length, left.saturating_sub(length));
         wanted = wanted.next();
     }
     Ok(!budget.is_spent())
 }
 
-/// Reads the records of a run from `start` to `end`.
+/// Reads the records of a run from `start` to `end`, in pieces.
 async fn read_records(
     shared: &Shared,
     run: &Run,
     start: u32,
     end: u32,
-) -> Result<Bytes, ReadError> {
+) -> Result<Vec<Bytes>, ReadError> {
     let unknown = |error: crate::runtime::DiskError| ReadError::Unknown(error.to_string());
     let file = shared.logs.open(run.log).await.map_err(unknown)?;
     let offset = run.offset_of(start);
@@ -191,7 +198,7 @@ async fn read_records(
         shared.logs.close(run.log);
         return Err(ReadError::Unknown("the entries have moved".to_owned()));
     }
-    Ok(run.without_gaps(start, end, read.map_err(unknown)?))
+    Ok(run.without_gaps(start, end, &read.map_err(unknown)?))
 }
 
 /// Reports a damaged copy. If valid entries precede it, they are returned first and the reader's

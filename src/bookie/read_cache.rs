@@ -172,9 +172,9 @@ impl ReadCache {
 
     /// Caches the valid entries at the start of `records`, the unused remainder of a disk read. The
     /// first entry is `first`.
-    pub fn fill(&self, run: &Run, first: EntryId, records: &[u8]) {
+    pub fn fill(&self, run: &Run, first: EntryId, records: &[Bytes]) {
         // The copy allows the reader's buffer to be freed.
-        let records = Bytes::copy_from_slice(records);
+        let records = Bytes::from(records.concat());
         let mut entries = Vec::new();
         let (mut at, mut next, mut bytes) = (0, first, CHUNK_OVERHEAD_BYTES + records.len());
         while at < records.len() && next < run.end {

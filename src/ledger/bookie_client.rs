@@ -19,6 +19,10 @@ pub trait BookieClient: Send + Sync {
     /// Reads consecutive entries from `request.first` on and stops before the first entry the
     /// bookie does not have. Entries are returned as stored; callers verify the digests.
     async fn read(&self, request: ReadRequest) -> Result<Vec<Entry>, ReadError>;
+    /// Returns whether the entries of a read were verified in the memory of this process.
+    fn verifies_reads(&self) -> bool {
+        false
+    }
     /// Returns the last add confirmed and the last entry the bookie knows. With `fence` it fences
     /// the ledger durably first. For an unknown ledger it returns [`EntryId::NONE`] for both; with
     /// `fence` it creates the ledger as fenced.

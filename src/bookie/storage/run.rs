@@ -13,6 +13,8 @@ use crate::domain::{EntryId, LedgerId};
 const RUN_STRIDE: i64 = 8;
 /// The length, gaps included, at which a run is closed; one disk read of a catch-up reader.
 const RUN_BYTES_MAX: u64 = 1024 * 1024;
+/// Records that were read stay in their buffer if the gaps between them are at most this part of them.
+const GAPS_PART: usize = 8;
 const FIXED_BYTES: usize = 36;
 const KEY_BYTES: usize = 17;
 pub(super) const RUN_KEY: u8 = b'r';
@@ -148,25 +150,23 @@ impl Run {
         self.offset_of(self.length)
     }
 
-    /// Returns the records from `start` to `end`, given the bytes of the log between their offsets.
-    /// They are copied if there are gaps, so that they do not keep foreign bytes in memory.
-    pub fn without_gaps(&self, start: u32, end: u32, read: Bytes) -> Bytes {
-        let length = (end - start) as usize;
-        let origin = self.offset_of(start);
-        if self.offset_of(end) - origin == length as u64 {
-            return read;
-        }
-        let mut records = BytesMut::with_capacity(length);
-        let mut from = start;
+    /// Returns the records from `start` to `end` in pieces, given the bytes of the log between their
+    /// offsets. They are copied if the gaps are large, so that they do not keep foreign bytes in memory.
+    pub fn without_gaps(&self, start: u32, end: u32, read: &Bytes) -> Vec<Bytes> {
+        let (origin, mut from) = (self.offset_of(start), start);
         let cuts = self.gaps.iter().map(|gap| gap.at).filter(|at| start < *at && *at < end);
-        for to in cuts.chain([end]) {
+        let piece = |to: u32| {
             let at = (self.offset_of(from) - origin) as usize;
+            let length = (to - std::mem::replace(&mut from, to)) as usize;
             // If the file is too short, the caller finds a record missing.
-            let Some(piece) = read.get(at..at + (to - from) as usize) else { break };
-            records.put_slice(piece);
-            from = to;
+            read.slice(at.min(read.len())..(at + length).min(read.len()))
+        };
+        let pieces: Vec<Bytes> = cuts.chain([end]).map(piece).collect();
+        let length = (end - start) as usize;
+        match read.len() > length + length / GAPS_PART {
+            true => vec![pieces.concat().into()],
+            false => pieces,
         }
-        records.freeze()
     }
 
     /// Chooses the part of the stretch to read for entries from `entry` on: about `bytes_max`
@@ -274,7 +274,7 @@ mod tests {
                     let end = start + length;
                     let read = file.slice(run.offset_of(start) as usize..run.offset_of(end) as usize);
                     let all: Vec<_> = (first.0 as usize..run.end.0 as usize).map(record).collect();
-                    prop_assert_eq!(&run.without_gaps(start, end, read)[..], &all.concat()[..length as usize]);
+                    prop_assert_eq!(&run.without_gaps(start, end, &read).concat()[..], &all.concat()[..length as usize]);
                 }
             }
         }

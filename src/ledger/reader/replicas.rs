@@ -8,7 +8,7 @@ use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 
-use super::verify::good_run;
+use super::verify::{good_run, verified_run};
 use crate::domain::{BookieId, Entry, ReadError, ReadRequest};
 use crate::ledger::{BookiePool, LedgerConfig};
 use crate::reached;
@@ -79,8 +79,10 @@ impl Asker<'_> {
             Ok(answer) => answer,
             Err(elapsed) => Err(ReadError::Unknown(elapsed.to_string())),
         };
-        let good = answer
-            .and_then(|entries| good_run(request.ledger, request.first, entries_max, entries));
+        let good = answer.and_then(|entries| match client.verifies_reads() {
+            true => verified_run(&request, entries),
+            false => good_run(request.ledger, request.first, entries_max, entries),
+        });
         (replica.position, good)
     }
 }

@@ -1,7 +1,22 @@
 //! Verification of the identity and digest of entries returned by a bookie.
 
-use crate::domain::{Entry, EntryId, LedgerId, ReadError};
-use crate::reached;
+use crate::domain::{Entry, EntryId, LedgerId, ReadError, ReadRequest};
+use crate::{invariant, reached};
+
+/// Returns the answer of a bookie in this process, which has verified the digests itself.
+pub(super) fn verified_run(
+    request: &ReadRequest,
+    entries: Vec<Entry>,
+) -> Result<Vec<Entry>, ReadError> {
+    let mut numbered = entries.iter().zip(request.first.0..);
+    invariant!(
+        (1..=request.entries_max as usize).contains(&entries.len())
+            && numbered.all(|(entry, id)| (entry.ledger, entry.entry.0) == (request.ledger, id)),
+        "the local bookie answers {request:?} with {} other entries",
+        entries.len()
+    );
+    Ok(entries)
+}
 
 /// Returns the valid prefix of a bookie's answer: at most `entries_max` undamaged entries with
 /// consecutive ids from `first` on. Fails if the first entry is not valid.

@@ -43,6 +43,10 @@ impl BookieClient for LocalBookie {
         self.0.read(request).await
     }
 
+    fn verifies_reads(&self) -> bool {
+        true
+    }
+
     async fn last_add_confirmed(
         &self,
         ledger: LedgerId,
