@@ -16,8 +16,8 @@ pub(super) struct Distribution {
     /// The largest value of each class but the last.
     bounds: &'static [u64],
     started: Instant,
-    current: ClassCounts,
-    last: ClassCounts,
+    current: [u32; CLASSES],
+    last: [u32; CLASSES],
 }
 
 impl Distribution {
@@ -30,14 +30,14 @@ impl Distribution {
         self.turn(now);
         let class = self.bounds.partition_point(|bound| *bound < value);
         if let Some(counted) = self.current.get_mut(class) {
-            *counted += count;
+            *counted = counted.saturating_add(u32::try_from(count).unwrap_or(u32::MAX));
         }
     }
 
     /// Returns the values of the last whole minute.
     pub(super) fn last_minute(mut self, now: Instant) -> ClassCounts {
         self.turn(now);
-        self.last
+        self.last.map(u64::from)
     }
 
     fn turn(&mut self, now: Instant) {

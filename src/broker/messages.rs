@@ -149,7 +149,10 @@ pub enum PublishError {
     /// The fencing token is not the current one. Not stored, and never will be.
     #[error("the fencing token is {current}")]
     StaleToken { current: u64 },
-    /// The message's transaction has ended, or the topic cannot take part in it. Not stored.
+    /// Not stored.
+    #[error("the transaction has ended")]
+    TransactionEnded,
+    /// The topic cannot take part in the message's transaction. Not stored.
     #[error("{0}")]
     TransactionRefused(&'static str),
     /// An earlier entry of the same session was refused. Not stored.

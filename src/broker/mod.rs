@@ -29,6 +29,7 @@ mod rate_limit;
 mod schema;
 mod service;
 pub mod share;
+mod shrink;
 mod sleepers;
 mod stats;
 mod subscription;

@@ -64,10 +64,13 @@ impl Bucket {
     }
 }
 
-/// A limit with its present use.
+/// A limit with its present use. Most topics and subscriptions have none.
 #[derive(Clone, Debug, Default)]
-pub(super) struct RateLimit {
-    rate: Option<Rate>,
+pub(super) struct RateLimit(Option<Box<Limit>>);
+
+#[derive(Clone, Debug)]
+struct Limit {
+    rate: Rate,
     messages: Option<Bucket>,
     bytes: Option<Bucket>,
 }
@@ -75,23 +78,23 @@ pub(super) struct RateLimit {
 impl RateLimit {
     /// Changes the rate. An unchanged one keeps its present use.
     pub(super) fn set(&mut self, rate: Option<Rate>, now: Instant) {
-        if self.rate == rate {
+        if self.0.as_ref().map(|limit| limit.rate) == rate {
             return;
         }
-        self.rate = rate;
-        let bucket = |allowed: Option<u64>| {
-            let period = rate?.period.max(Duration::from_millis(1));
-            Some(Bucket { allowed: allowed?, period, empty_at: now })
-        };
-        self.messages = bucket(rate.and_then(|rate| rate.messages));
-        self.bytes = bucket(rate.and_then(|rate| rate.bytes));
+        self.0 = rate.map(|rate| {
+            let period = rate.period.max(Duration::from_millis(1));
+            let bucket = |allowed| Bucket { allowed, period, empty_at: now };
+            let (messages, bytes) = (rate.messages.map(bucket), rate.bytes.map(bucket));
+            Box::new(Limit { rate, messages, bytes })
+        });
     }
 
     pub(super) fn take(&mut self, messages: u64, bytes: u64, now: Instant) {
-        if let Some(bucket) = &mut self.messages {
+        let Some(limit) = &mut self.0 else { return };
+        if let Some(bucket) = &mut limit.messages {
             bucket.take(messages, now);
         }
-        if let Some(bucket) = &mut self.bytes {
+        if let Some(bucket) = &mut limit.bytes {
             bucket.take(bytes, now);
         }
     }
@@ -99,13 +102,14 @@ impl RateLimit {
     /// Returns the messages and bytes that may be sent now; the largest numbers if there is no
     /// limit.
     pub(super) fn available(&self, now: Instant) -> (u64, u64) {
-        let of = |bucket: &Option<Bucket>| bucket.map_or(u64::MAX, |bucket| bucket.available(now));
-        (of(&self.messages), of(&self.bytes))
+        let of = |bucket: Option<Bucket>| bucket.map_or(u64::MAX, |bucket| bucket.available(now));
+        self.0.as_ref().map_or((u64::MAX, u64::MAX), |limit| (of(limit.messages), of(limit.bytes)))
     }
 
     /// Returns the time from which something may be sent again; `None` if it may be now.
     pub(super) fn ready_at(&self, now: Instant) -> Option<Instant> {
-        let buckets = [self.messages, self.bytes].into_iter().flatten();
+        let limit = self.0.as_ref()?;
+        let buckets = [limit.messages, limit.bytes].into_iter().flatten();
         let used_up = buckets.filter(|bucket| bucket.available(now) == 0);
         used_up.map(|bucket| bucket.ready_at()).max().filter(|at| *at > now)
     }

@@ -441,7 +441,8 @@ async fn store_changes(inner: Arc<Inner>) {
                 }
             }
         }
-        match inner.flush().await {
+        // Boxed, so that the task of an idle cursor is small.
+        match Box::pin(inner.flush()).await {
             Ok(()) => {}
             Err(StateError::Ended) => {
                 inner.end();

@@ -17,6 +17,7 @@ use super::key_order::KeyOrder;
 use super::parts::Parts;
 use super::placing::Placed;
 use crate::broker::messages::{DispatchMode, KeySharing, SubscriptionType};
+use crate::broker::shrink::shrink_map;
 use crate::domain::{Position, WallTime};
 use crate::{invariant, reached};
 
@@ -417,6 +418,10 @@ impl Machine {
             again.sort_unstable();
         }
         again
+    }
+
+    pub fn shrink(&mut self) {
+        shrink_map(&mut self.consumers);
     }
 
     /// Changes the subscription type. No consumer may be connected. Must be followed by `Reset`.

@@ -102,7 +102,8 @@ impl Appender {
 
     /// Frees the memory reserved for later entries, which may never come.
     pub(in crate::broker) fn shrink(&mut self) {
-        self.machine.buffer = Default::default();
+        self.machine.shrink();
+        self.shared.chain.lock().ledgers.shrink_to_fit();
     }
 
     /// Rolls the current ledger early if all earlier ones are deleted: then this one will probably be

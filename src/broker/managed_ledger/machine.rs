@@ -116,7 +116,7 @@ pub struct Machine {
     limits: MachineLimits,
     state: State,
     queue: VecDeque<Pending>,
-    pub(super) buffer: EntryBuffer,
+    buffer: EntryBuffer,
     /// Entries at the front of the queue that are sent or refused.
     handled: usize,
     current: Option<Current>,
@@ -215,6 +215,11 @@ impl Machine {
     pub fn outage_retry_at(&self) -> Option<Instant> {
         let outage = self.outage.filter(|outage| outage.ledgers >= OUTAGE_LEDGERS_MIN)?;
         Some(outage.retry_at)
+    }
+
+    pub fn shrink(&mut self) {
+        self.buffer = EntryBuffer::default();
+        self.queue.shrink_to_fit();
     }
 
     pub fn prefetch(&mut self) {

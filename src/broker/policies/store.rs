@@ -1,5 +1,6 @@
 //! The records of policies in metadata.
 
+use std::collections::VecDeque;
 use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,12 +14,14 @@ use crate::broker::followed_records::FollowedRecords;
 use crate::domain::{NamespaceName, TopicName};
 use crate::metadata::{Expect, Metadata, MetadataError};
 use crate::reached;
-use crate::runtime::{Runtime, ShutdownSignal};
+use crate::runtime::{Mutex, Runtime, ShutdownSignal};
 
 const PREFIX: &str = "/policies/";
 const FORMAT: u32 = 1;
 /// Attempts to change a record that others change at the same time.
 const CHANGES_MAX: u32 = 16;
+/// Different policies that are offered to further topics. A topic with other ones gets a copy of its own.
+const RECENT_MAX: usize = 16;
 
 /// The object that policies are set on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,6 +67,8 @@ pub struct PolicyStore {
     records: Arc<FollowedRecords<Policies>>,
     /// Raised after each change of `records`.
     generation: Arc<AtomicU64>,
+    /// The policies that topics got last, the newest first. Most topics have equal ones.
+    recent: Mutex<VecDeque<Arc<Policies>>>,
 }
 
 impl PolicyStore {
@@ -74,7 +79,14 @@ impl PolicyStore {
         let records = FollowedRecords::new(PREFIX, decode, move |_, _| {
             raised.fetch_add(1, Ordering::Release);
         });
-        Arc::new(Self { runtime, metadata, defaults, records, generation })
+        Arc::new(Self {
+            runtime,
+            metadata,
+            defaults,
+            records,
+            generation,
+            recent: Mutex::default(),
+        })
     }
 
     /// Starts to follow all records. Returns once all of them are known, without a time limit.
@@ -95,6 +107,19 @@ impl PolicyStore {
     /// Returns the policies set at one level itself, as last seen.
     pub(in crate::broker) fn own(&self, level: &PolicyLevel) -> Option<Arc<Policies>> {
         self.records.get(&level.key())
+    }
+
+    /// Returns the policies in force for a topic, in memory that topics with equal ones share.
+    fn shared(&self, name: &TopicName) -> Arc<Policies> {
+        let policies = self.of(name);
+        let mut recent = self.recent.lock();
+        if let Some(equal) = recent.iter().find(|other| ***other == policies) {
+            return Arc::clone(equal);
+        }
+        let policies = Arc::new(policies);
+        recent.push_front(Arc::clone(&policies));
+        recent.truncate(RECENT_MAX);
+        policies
     }
 
     /// Returns the policies in force for a namespace, as last seen.
@@ -194,13 +219,13 @@ pub(in crate::broker) struct TopicPolicies {
     store: Arc<PolicyStore>,
     name: TopicName,
     generation: u64,
-    current: Policies,
+    current: Arc<Policies>,
 }
 
 impl TopicPolicies {
     pub(in crate::broker) fn new(store: Arc<PolicyStore>, name: TopicName) -> Self {
         let generation = store.generation.load(Ordering::Acquire);
-        let current = store.of(&name);
+        let current = store.shared(&name);
         Self { store, name, generation, current }
     }
 
@@ -217,7 +242,7 @@ impl TopicPolicies {
             return false;
         }
         self.generation = generation;
-        let before = std::mem::replace(&mut self.current, self.store.of(&self.name));
+        let before = std::mem::replace(&mut self.current, self.store.shared(&self.name));
         before != self.current
     }
 }

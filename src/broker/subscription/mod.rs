@@ -14,6 +14,7 @@ use super::error::BrokerError;
 use super::messages::{DispatchMode, SubscribeOptions, SubscriptionType};
 use super::meter::Meter;
 use super::rate_limit::RateLimit;
+use super::shrink::shrink_map;
 use super::stats::{Flow, SubscriptionStats};
 use crate::domain::{Instant, Position, WallTime};
 
@@ -33,7 +34,7 @@ pub(super) struct Subscription {
     pub(super) durable: bool,
     pub(super) cursor: Cursor,
     pub(super) machine: Machine,
-    pub(super) consumers: BTreeMap<ConsumerKey, ConnectedConsumer>,
+    pub(super) consumers: BTreeMap<ConsumerKey, Box<ConnectedConsumer>>,
     /// The reason no consumer may join at the moment.
     pub(super) fenced: Option<&'static str>,
     /// The time to retry a failed read.
@@ -87,6 +88,11 @@ impl Subscription {
             expired: Meter::new(now),
             seen: Seen::default(),
         }
+    }
+
+    pub(super) fn shrink(&mut self) {
+        shrink_map(&mut self.consumers);
+        self.machine.shrink();
     }
 
     /// Returns the first entry that may need delivery.

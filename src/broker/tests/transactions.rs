@@ -137,7 +137,7 @@ fn what_comes_after_the_end_is_refused() {
         producer.publish(within(id, 1..2));
         producer.publish(publish(2..3));
         let outcomes = receipts.outcomes(2).await;
-        assert!(matches!(outcomes[0].1, Err(PublishError::TransactionRefused(_))));
+        assert_eq!(outcomes[0].1, Err(PublishError::TransactionEnded));
         assert!(outcomes[1].1.is_ok());
         let late = cluster.broker.join_transaction(id, Vec::new()).await;
         assert_eq!(late, Err(TransactionError::NotFound(id.number)));

@@ -77,7 +77,7 @@ pub(super) struct Access {
     pub(super) is_storing: bool,
     /// The next exclusive producer. It waits for the outcomes of all earlier entries, so that it can
     /// read everything that was written before it.
-    pub(super) entering: Option<ProducerRequest>,
+    pub(super) entering: Option<Box<ProducerRequest>>,
     pub(super) waiting: VecDeque<ProducerRequest>,
 }
 

@@ -37,7 +37,7 @@ impl TopicTask {
             return;
         }
         closing.drain_until = None;
-        let (closed, clock) = (self.appender.close(), self.runtime.clock.clone());
+        let (closed, clock) = (self.appender.close(), self.clock.clone());
         self.jobs.push(Box::pin(async move {
             let closed = clock.timeout(CLOSE_TIMEOUT, closed).await;
             Finished::LedgerClosed(closed.map_err(|late| BrokerError::Storage(late.to_string())))
@@ -74,7 +74,7 @@ impl TopicTask {
             closing.delete_reply = Some(reply);
         }
         let (closed, ledger) = (self.appender.close(), self.ledger.clone());
-        let clock = self.runtime.clock.clone();
+        let clock = self.clock.clone();
         let (policies, name) = (self.policies.store(), self.shared.name.clone());
         let deletion = async move {
             closed.await;
@@ -103,7 +103,8 @@ impl TopicTask {
         self.refuse_waiting();
         self.close_all_consumers(&reason);
         let (unload_replies, delete_reply) = (Vec::new(), None);
-        self.closing = Some(Closing { reason, unload_replies, delete_reply, drain_until });
+        self.closing =
+            Some(Box::new(Closing { reason, unload_replies, delete_reply, drain_until }));
     }
 
     fn close_all_consumers(&mut self, reason: &CloseReason) {

@@ -74,6 +74,7 @@ impl TopicTask {
     ) -> Option<&mut Subscription> {
         self.subscriptions
             .get_mut(&consumer.subscription)
+            .map(Box::as_mut)
             .filter(|subscription| subscription.consumers.contains_key(&consumer.key))
     }
 
@@ -228,7 +229,7 @@ impl TopicTask {
     pub(super) fn remove_consumer(
         &mut self,
         address: &ConsumerAddress,
-    ) -> Option<ConnectedConsumer> {
+    ) -> Option<Box<ConnectedConsumer>> {
         let subscription = self.subscription_of(address)?;
         let first_unacked = subscription.first_unacked();
         let removed = subscription.consumers.remove(&address.key);

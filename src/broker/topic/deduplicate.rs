@@ -36,7 +36,7 @@ impl TopicTask {
         {
             return;
         }
-        let (ledger, now, clock) = (self.ledger.clone(), self.now, self.runtime.clock.clone());
+        let (ledger, now, clock) = (self.ledger.clone(), self.now, self.clock.clone());
         if self.deduplication.is_some() {
             self.is_changing_deduplication = true;
             let policies = self.policies.store();
@@ -77,7 +77,7 @@ impl TopicTask {
             return;
         }
         self.deduplication = None;
-        let (ledger, clock) = (self.ledger.clone(), self.runtime.clock.clone());
+        let (ledger, clock) = (self.ledger.clone(), self.clock.clone());
         self.jobs.push(Box::pin(async move {
             loop {
                 match Deduplication::delete(&ledger).await {

@@ -146,7 +146,7 @@ impl TopicTask {
         };
         if let Some(at) = allowed_from {
             reached!("topic: a delivery waits for the rate limit");
-            let waiting = self.runtime.clock.sleep_until(at);
+            let waiting = self.clock.sleep_until(at);
             work = Box::pin(async move {
                 waiting.await;
                 work.await
@@ -292,9 +292,9 @@ impl TopicTask {
             self.drive(&name, Event::Retry);
         }
         let wall = self.wall;
-        let is_due = |one: &&Subscription| one.machine.next_due().is_some_and(|at| at <= wall);
-        let due: Vec<_> =
-            self.subscriptions.values().filter(is_due).map(|one| Arc::clone(&one.name)).collect();
+        let all = self.subscriptions.values();
+        let due = all.filter(|one| one.machine.next_due().is_some_and(|at| at <= wall));
+        let due: Vec<_> = due.map(|one| Arc::clone(&one.name)).collect();
         for name in due {
             self.drive(&name, Event::Due);
         }

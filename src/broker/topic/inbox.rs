@@ -37,13 +37,13 @@ impl Inbox {
     /// Serves the topic until it is closed, deleted or fenced.
     pub(super) async fn serve(
         self: Arc<Self>,
-        mut topic: TopicTask,
+        mut topic: Box<TopicTask>,
         mut mailbox: Mailbox<Command>,
     ) {
-        let clock = topic.runtime.clock.clone();
+        let clock = topic.clock.clone();
         topic.wake_at = topic.next_deadline();
         let mut timer = clock.sleep_until(topic.wake_at);
-        *self.state.lock() = Some(Box::new(topic));
+        *self.state.lock() = Some(topic);
         let inbox = Occupied(self);
         let mut jobs: FuturesUnordered<Job> = FuturesUnordered::new();
         loop {
@@ -121,8 +121,8 @@ impl LedgerEvents for Inbox {
 
 impl TopicTask {
     fn begin_turn(&mut self) {
-        self.now = self.runtime.clock.now();
-        self.wall = self.runtime.clock.wall();
+        self.now = self.clock.now();
+        self.wall = self.clock.wall();
         if self.policies.refresh() {
             self.apply_rates();
             MessageRules::of(&self.policies, &self.shared.name)

@@ -124,7 +124,7 @@ impl TopicTask {
                 let _ = waiting.reply.send(Err(BrokerError::ProducerFenced(reason)));
             }
         }
-        self.access.entering = Some(request);
+        self.access.entering = Some(Box::new(request));
     }
 
     /// Passes exclusive access on at the end of a turn.
@@ -137,7 +137,7 @@ impl TopicTask {
                 return;
             }
             if let Some(request) = self.access.entering.take() {
-                self.join_producer(request);
+                self.join_producer(*request);
             }
         }
         while !self.access.is_changing()

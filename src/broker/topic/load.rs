@@ -12,7 +12,7 @@ use super::idempotence::Idempotence;
 use super::inbox::Inbox;
 use super::producers::ProducerNames;
 use super::snapshots::{Derived, replay};
-use super::task::TopicTask;
+use super::task::{Subscriptions, TopicTask};
 use super::transactions::{State, Tracked};
 use super::transient;
 use crate::broker::compaction::Compactor;
@@ -92,17 +92,12 @@ pub(in crate::broker) async fn load(
     task.delays = delays;
     task.hurry_if_crowded();
     task.idempotence = idempotence;
-    context.runtime.tasks.spawn("topic", inbox.serve(task, receiver));
+    context.runtime.tasks.spawn("topic", inbox.serve(Box::new(task), receiver));
     Ok(topic)
 }
 
-type Restored = (
-    Option<Deduplication>,
-    Option<Box<Idempotence>>,
-    Option<Tracked>,
-    Delays,
-    BTreeMap<Arc<str>, Subscription>,
-);
+type Restored =
+    (Option<Deduplication>, Option<Box<Idempotence>>, Option<Tracked>, Delays, Subscriptions);
 
 /// Restores what is stored with a topic's log.
 async fn restore(
@@ -175,7 +170,7 @@ async fn open_subscriptions(
     context: &BrokerContext,
     ledger: &ManagedLedger,
     dispatch: DispatchOptions,
-) -> Result<BTreeMap<Arc<str>, Subscription>, LoadError> {
+) -> Result<Subscriptions, LoadError> {
     let now = context.runtime.clock.now();
     let mut subscriptions = BTreeMap::new();
     for (number, name) in (0..).zip(ledger.subscription_names()) {
@@ -192,7 +187,7 @@ async fn open_subscriptions(
             dispatch,
             now,
         );
-        subscriptions.insert(name, subscription);
+        subscriptions.insert(name, Box::new(subscription));
     }
     Ok(subscriptions)
 }

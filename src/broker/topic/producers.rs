@@ -11,6 +11,7 @@ use crate::broker::messages::{
 };
 use crate::broker::meter::Meter;
 use crate::broker::quota::Place;
+use crate::broker::shrink::shrink_map;
 use crate::broker::stats::PublisherStats;
 use crate::domain::Instant;
 use crate::runtime::prefetch;
@@ -117,6 +118,11 @@ impl Producers {
             prefetch(&**first);
             prefetch(&*first.sink);
         }
+    }
+
+    pub(super) fn shrink(&mut self) {
+        shrink_map(&mut self.by_key);
+        shrink_map(&mut self.by_name);
     }
 
     pub(super) fn get(&self, key: ProducerKey) -> Option<&ConnectedProducer> {

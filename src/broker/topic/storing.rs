@@ -42,6 +42,10 @@ impl Storing {
         }
     }
 
+    pub(super) fn shrink(&mut self) {
+        self.appended.shrink_to_fit();
+    }
+
     pub(super) fn prefetch(&mut self) {
         prefetch_queue(&mut self.appended);
     }

@@ -165,7 +165,7 @@ impl TopicTask {
             dispatch_options(&self.config, &self.policies, &self.shared.name),
             self.now,
         );
-        self.subscriptions.insert(name, subscription);
+        self.subscriptions.insert(name, Box::new(subscription));
         for request in waiting {
             self.admit(request);
         }
@@ -208,7 +208,7 @@ impl TopicTask {
             topic = %self.shared.name, subscription = %name, consumer = key.0, id = consumer.options.consumer_id,
             address = consumer.options.connection.address, "consumer joined"
         );
-        subscription.consumers.insert(key, consumer);
+        subscription.consumers.insert(key, Box::new(consumer));
         subscription.expires_at = None;
         let address = ConsumerAddress { subscription: Arc::clone(&name), key };
         let topic = Arc::clone(&self.shared);

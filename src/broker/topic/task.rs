@@ -23,9 +23,13 @@ use crate::broker::managed_ledger::{Appender, BrokerContext, ManagedLedger};
 use crate::broker::messages::{CloseReason, ProducerKey};
 use crate::broker::meter::Meter;
 use crate::broker::policies::{QuotaReaction, TopicPolicies};
+use crate::broker::shrink::shrink_map;
 use crate::broker::subscription::Subscription;
 use crate::domain::{Instant, WallTime};
-use crate::runtime::{Runtime, prefetch};
+use crate::runtime::{Clock, prefetch};
+
+/// Boxed, because a node of the map has room for eleven.
+pub(super) type Subscriptions = BTreeMap<Arc<str>, Box<Subscription>>;
 
 /// The state of a closing topic.
 pub(super) struct Closing {
@@ -51,7 +55,7 @@ pub(super) enum Termination {
 /// The state of a topic.
 pub(super) struct TopicTask {
     pub(super) shared: Arc<TopicShared>,
-    pub(super) runtime: Runtime,
+    pub(super) clock: Clock,
     pub(super) config: Arc<BrokerConfig>,
     pub(super) policies: TopicPolicies,
     pub(super) ledger: ManagedLedger,
@@ -67,7 +71,7 @@ pub(super) struct TopicTask {
     pub(super) is_opening_idempotence: bool,
     pub(super) transactions: Transactions,
     pub(super) delays: Delays,
-    pub(super) subscriptions: BTreeMap<Arc<str>, Subscription>,
+    pub(super) subscriptions: Subscriptions,
     /// Subscriptions whose cursor is being opened, with the consumers waiting for each.
     pub(super) opening: BTreeMap<String, Vec<SubscribeRequest>>,
     /// Jobs that the topic's task must start.
@@ -97,7 +101,7 @@ pub(super) struct TopicTask {
     pub(super) overdue: Option<QuotaReaction>,
     pub(super) termination: Termination,
     pub(super) termination_replies: Vec<Reply<Last>>,
-    pub(super) closing: Option<Closing>,
+    pub(super) closing: Option<Box<Closing>>,
     pub(super) ended: bool,
     /// Removes the topic from the broker, so that it can be loaded again.
     pub(super) on_end: Option<Box<dyn FnOnce() + Send>>,
@@ -116,7 +120,7 @@ impl TopicTask {
         context: &BrokerContext,
         (ledger, appender): (ManagedLedger, Appender),
         names: Arc<ProducerNames>,
-        subscriptions: BTreeMap<Arc<str>, Subscription>,
+        subscriptions: Subscriptions,
         on_end: Box<dyn FnOnce() + Send>,
     ) -> Self {
         let now = context.runtime.clock.now();
@@ -126,7 +130,7 @@ impl TopicTask {
         let mut task = Self {
             shared,
             policies,
-            runtime: context.runtime.clone(),
+            clock: context.runtime.clock.clone(),
             config: Arc::clone(&context.config),
             ledger,
             appender,
@@ -178,6 +182,17 @@ impl TopicTask {
         self.storing.prefetch();
         self.appender.prefetch();
         self.producers.prefetch();
+    }
+
+    /// Frees the memory reserved for clients and entries that may never come.
+    fn shrink(&mut self) {
+        self.appender.shrink();
+        self.producers.shrink();
+        self.storing.shrink();
+        self.jobs.shrink_to_fit();
+        shrink_map(&mut self.opening);
+        shrink_map(&mut self.reads.0);
+        self.subscriptions.values_mut().for_each(|subscription| subscription.shrink());
     }
 
     pub(super) fn next_deadline(&self) -> Instant {
@@ -298,7 +313,7 @@ impl TopicTask {
         }
         if self.now >= self.trim_at {
             self.trim_at = self.now + self.config.trim_interval.max(Duration::from_millis(1));
-            self.appender.shrink();
+            self.shrink();
             if !self.keeping {
                 self.keeping = true;
                 self.store_snapshot(true);

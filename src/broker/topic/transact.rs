@@ -165,9 +165,9 @@ impl TopicTask {
                         own.isolation.refuse_later(id);
                     } else if let Some(reason) = obstacle(&self.config, &self.ledger) {
                         entry.refused = Some(PublishError::TransactionRefused(reason));
-                    } else if let Some(reason) = own.isolation.refusal(id) {
+                    } else if let Some(refusal) = own.isolation.refusal(id) {
                         reached!("topic: a message refused by its transaction");
-                        entry.refused = Some(PublishError::TransactionRefused(reason));
+                        entry.refused = Some(refusal);
                     }
                 }
             }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use crate::broker::managed_ledger::{Hidden, PositionSet};
+use crate::broker::messages::PublishError;
 use crate::broker::stats::TransactionCounts;
 use crate::domain::{Instant, LedgerId, Position, TransactionId};
 
@@ -44,26 +45,24 @@ pub struct Isolation {
 }
 
 impl Isolation {
-    /// The reason to refuse a late message.
-    pub const ENDED: &str = "the transaction has ended";
-
     pub fn counts(&self) -> TransactionCounts {
         let Self { committed, aborted, .. } = *self;
         TransactionCounts { open: self.open.len() as u64, committed, aborted }
     }
 
     /// Returns the reason to refuse a message of a transaction, if there is one.
-    pub fn refusal(&self, id: TransactionId) -> Option<&'static str> {
+    pub fn refusal(&self, id: TransactionId) -> Option<PublishError> {
+        let refused = |reason| Some(PublishError::TransactionRefused(reason));
         if self.ended.contains(&id) {
-            Some(Self::ENDED)
+            Some(PublishError::TransactionEnded)
         } else if self.open_entries >= OPEN_ENTRIES_MAX {
-            Some("too many messages of the topic are in open transactions")
+            refused("too many messages of the topic are in open transactions")
         } else if self.open.contains_key(&id) {
             None
         } else if self.open.len() >= OPEN_MAX {
-            Some("too many transactions are open in the topic")
+            refused("too many transactions are open in the topic")
         } else if self.aborted_bytes >= ABORTED_BYTES_MAX {
-            Some("the topic holds too many messages of aborted transactions")
+            refused("the topic holds too many messages of aborted transactions")
         } else {
             None
         }

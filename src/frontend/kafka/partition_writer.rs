@@ -43,7 +43,9 @@ impl ProducerSink for Mutex<State> {
                 state.known = Some(id);
                 let _ = known.send(());
             }
-            if let Err(PublishError::TransactionRefused(_)) = outcome.result {
+            if let Err(PublishError::TransactionEnded | PublishError::TransactionRefused(_)) =
+                outcome.result
+            {
                 state.transaction = None;
             }
             // The request may have timed out.

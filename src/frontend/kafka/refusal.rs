@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use crate::broker::transaction::Isolation;
 use crate::broker::{BrokerError, NumberedError, PublishError};
 use crate::kafka_protocol::{BatchError, ErrorCode};
 
@@ -102,7 +101,7 @@ impl From<PublishError> for Refusal {
             PublishError::OutOfSequence { is_fenced: true } => ErrorCode::INVALID_PRODUCER_EPOCH,
             PublishError::OutOfSequence { .. } => ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
             // The retry asks the coordinator, which knows whether the producer is fenced.
-            PublishError::TransactionRefused(Isolation::ENDED) => ErrorCode::NOT_ENOUGH_REPLICAS,
+            PublishError::TransactionEnded => ErrorCode::NOT_ENOUGH_REPLICAS,
             PublishError::TransactionRefused(_) => ErrorCode::INVALID_TXN_STATE,
             PublishError::Terminated
             | PublishError::NotEncrypted

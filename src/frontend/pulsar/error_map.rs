@@ -61,6 +61,7 @@ pub(super) const fn of_publish(error: &PublishError) -> Option<ServerError> {
         | PublishError::StaleToken { .. }
         | PublishError::Duplicate
         | PublishError::OutOfSequence { .. }
+        | PublishError::TransactionEnded
         | PublishError::TransactionRefused(_)
         | PublishError::SessionBroken => Some(ServerError::NotAllowedError),
         PublishError::StorageUnavailable | PublishError::OutcomeUnknown(_) => {

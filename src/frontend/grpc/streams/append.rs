@@ -229,6 +229,7 @@ fn refusal_of(error: PublishError) -> Refusal {
         PublishError::Terminated
         | PublishError::TooLarge(_)
         | PublishError::NotEncrypted
+        | PublishError::TransactionEnded
         | PublishError::TransactionRefused(_) => Refusal::invalid(message).rejected(),
         PublishError::StorageUnavailable => Refusal::storage(message).rejected(),
         PublishError::OutcomeUnknown(_) => Refusal::unknown(Reason::Storage, message),
