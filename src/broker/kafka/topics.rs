@@ -129,7 +129,7 @@ impl Broker {
         is_same.then_some(()).ok_or_else(|| BrokerError::TopicNotFound(topic.name.clone()))
     }
 
-    /// Deletes one partition. An attempt fails if it meets a change of the partition's record, as under load.
+    /// Deletes one partition. An attempt fails while the partition moves to another broker.
     async fn delete_partition(
         &self,
         topic: &KafkaTopic,

@@ -327,14 +327,16 @@ impl ManagedLedger {
         if shared.share().is_some() {
             shared.state.delete_from_metadata().await?;
         }
-        {
+        let mut ledgers = {
             let held = shared.record.lock().await;
-            shared.record.claim.store.delete(held.version).await?;
-        }
+            shared.record.claim.delete_record(held.version).await?
+        };
         shared.abandon_cursors();
         shared.state.delete().await;
-        let mut ledgers: Vec<_> = self.chain().ledgers.iter().map(|ledger| ledger.id).collect();
+        ledgers.extend(self.chain().ledgers.iter().map(|ledger| ledger.id));
         ledgers.extend(shared.compaction.lock().all());
+        ledgers.sort_unstable();
+        ledgers.dedup();
         shared.delete_ledgers(&ledgers).await;
         Ok(())
     }

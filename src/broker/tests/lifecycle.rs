@@ -136,3 +136,20 @@ fn a_topic_taken_over_closes_here_and_loses_nothing_stored() {
         assert_eq!(next_sink.numbers(1).await, [6]);
     });
 }
+
+#[test]
+fn a_topic_is_deleted_although_its_owner_has_missed_a_change_of_its_own() {
+    const RECORD: &str = "/topics/persistent://public/default/t";
+    in_runtime(|| async {
+        let cluster = Cluster::new();
+        let deposed = cluster.topic("t").await;
+        let topic = cluster.another().topic("t").await;
+        assert!(deposed.delete(true).await.is_err());
+        // As after a rollover that the deletion has stopped while it wrote the record.
+        let metadata = &cluster.broker.metadata;
+        let record = metadata.get(RECORD).await.unwrap().unwrap().value;
+        metadata.put(RECORD, record, crate::metadata::Expect::Any, None).await.unwrap();
+        topic.delete(true).await.unwrap();
+        assert!(!cluster.has(RECORD).await);
+    });
+}
