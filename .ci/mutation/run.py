@@ -301,4 +301,4 @@ def build():
 
 if __name__ == "__main__":
     todo = {"build": build, "measure": measure, "test": test, "again": lambda pattern="": test(pattern=pattern, again=True), "table": table}
-    todo[sys.argv[1]](*sys.argv[2:])
+    todo[sys.argv[1]](*sys.argv[2:]) if sys.argv[1:2] and sys.argv[1] in todo else sys.exit(__doc__)
