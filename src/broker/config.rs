@@ -114,13 +114,14 @@ settings! {
     /// Settings of the distribution of topics over brokers.
     pub struct OwnershipConfig {
         /// Number of bundles of a new namespace. Topics of a bundle are served by the same broker.
-        /// Cannot be changed after the first use of the namespace.
+        /// From format level 7 on, bundles are split as they grow.
         #[allowed(1..=BUNDLES_OF_NAMESPACE_MAX)]
         pub bundles: u32 = 4,
         /// Time after which other brokers take over the topics of a broker that stopped responding.
         #[allowed(100 * MILLISECOND..=HOUR)]
         pub session_time_to_live: Duration = 5 * SECOND,
-        /// Interval at which brokers compare their loads and move topics; 0s disables it.
+        /// Interval at which brokers compare their loads, and move, split or merge bundles; 0s
+        /// disables it.
         #[allowed(Duration::ZERO..=TEN_YEARS)]
         pub shedding_interval: Duration = 30 * SECOND,
         /// Thresholds for releasing a bundle.

@@ -8,15 +8,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::bundle_log::{BundleLog, LOGS_PREFIX, has_log};
+use super::bundle_log::{BundleLog, has_log, log_records};
 use super::error::BrokerError;
 use super::managed_ledger::{self, ManagedLedgerError};
-use super::ownership::{Bundle, Lookup};
+use super::ownership::{Bundle, Lookup, load_division, replaced};
 use super::service::Broker;
 use super::sleepers::SleepingTopics;
 use super::topic_page::{BundleOwners, ListedTopic, TOPIC_PAGE_MAX, TopicPage};
-use crate::domain::{Domain, NamespaceName, TopicName};
-use crate::metadata::Pages;
+use crate::domain::{Domain, LedgerId, NamespaceName, TopicName};
 use crate::reached;
 
 /// The memory for the names of one complete list; a longer one is refused.
@@ -44,7 +43,7 @@ impl Broker {
         limit: usize,
         authoritative: bool,
     ) -> Result<TopicPage, BrokerError> {
-        if !has_log(&self.metadata, bundle).await? {
+        if !has_log(&self.metadata, bundle).await? && !self.may_inherit(bundle).await? {
             return Ok(TopicPage::default());
         }
         let limit = limit.clamp(1, TOPIC_PAGE_MAX);
@@ -63,6 +62,36 @@ impl Broker {
                 asked.map_err(BrokerError::NotReady)
             }
         }
+    }
+
+    /// Returns whether a bundle without a log of its own may have topics in those of its sources.
+    async fn may_inherit(&self, bundle: &Bundle) -> Result<bool, BrokerError> {
+        let namespaces = &self.ownership.namespaces;
+        let lineage = match namespaces.division(&bundle.namespace).await?.lineage(bundle) {
+            Some(lineage) => Some(lineage),
+            None => namespaces.read(&bundle.namespace).await?.0.lineage(bundle),
+        };
+        Ok(lineage.ok_or_else(|| replaced(bundle))?.generation > 0)
+    }
+
+    /// Returns the bundles of a tenant or namespace that may have topics in logs.
+    async fn bundles_with_logs(&self, beginning: &str) -> Result<Vec<Bundle>, BrokerError> {
+        let (records, mut bundles) = (log_records(&self.metadata, beginning).await?, Vec::new());
+        for records in records.chunk_by(|one, next| one.0.namespace == next.0.namespace) {
+            let Some((division, _)) =
+                load_division(&self.metadata, &records[0].0.namespace).await?
+            else {
+                let unsealed = records.iter().filter(|(_, record)| !record.is_sealed());
+                bundles.extend(unsealed.map(|(bundle, _)| bundle.clone()));
+                continue;
+            };
+            let has_log = |bundle: &Bundle| {
+                records.iter().any(|(logged, _)| logged == bundle)
+                    || division.lineage(bundle).is_some_and(|lineage| lineage.generation > 0)
+            };
+            bundles.extend(division.bundles().filter(has_log));
+        }
+        Ok(bundles)
     }
 
     /// Returns the log of a bundle that has one, with a table that is not out of date.
@@ -89,13 +118,7 @@ impl Broker {
         beginning: &str,
         mut take: impl FnMut(TopicName, u64) -> Result<(), BrokerError>,
     ) -> Result<(), BrokerError> {
-        let prefix = format!("{LOGS_PREFIX}{beginning}");
-        let (mut pages, mut bundles) = (Pages::new(&self.metadata, &prefix), Vec::new());
-        while let Some(page) = pages.next().await? {
-            let names = page.iter().filter_map(|(key, _)| key.strip_prefix(LOGS_PREFIX));
-            bundles.extend(names.filter_map(Bundle::parse));
-        }
-        for bundle in bundles {
+        for bundle in self.bundles_with_logs(beginning).await? {
             let mut next = Some(String::new());
             while let Some(from) = next {
                 let page = self.topic_page(&bundle, &from, TOPIC_PAGE_MAX, false).await?;
@@ -137,6 +160,11 @@ impl Broker {
         }
         let log = self.owned_log(&self.bundle_of(name).await?).await?;
         Ok(log.read_record(name.local()).await?)
+    }
+
+    /// Returns the segments of this broker's logs, except borrowed ones.
+    pub fn log_segments(&self) -> Vec<LedgerId> {
+        self.served.logs().iter().flat_map(|(_, log)| log.segments()).collect()
     }
 
     /// Reads everything that this broker's logs hold, and compares it with their tables. Returns the

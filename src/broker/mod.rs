@@ -46,7 +46,7 @@ pub mod transaction;
 mod writer_progress;
 
 pub use access_record::{AccessKey, AccessRecord};
-pub use bundle_log::SharingConfig;
+pub use bundle_log::{LOGS_PREFIX, LogRecord, SharingConfig};
 pub use compaction::{CompactionState, CompactionStats};
 pub use config::{BrokerConfig, OwnershipConfig};
 pub use distribution::ClassCounts;
@@ -63,7 +63,7 @@ pub use messages::{
 };
 pub use ownership::{
     BrokerAddresses, BrokerInstance, BrokerRecord, Bundle, Leader, ListenerUrls, LoadFigures,
-    Lookup, parse_listeners,
+    Lookup, Reshape, parse_listeners,
 };
 pub use partitions::PARTITIONS_MAX;
 pub use policies::{BacklogQuota, Policies, PolicyDefaults, PolicyLevel, PolicyStore, Retention};

@@ -11,7 +11,7 @@ use super::error::BrokerError;
 use super::followed_records::FollowedRecords;
 use super::group::GroupCoordinators;
 use super::managed_ledger::{self, BrokerContext, Home, TailCache};
-use super::ownership::{BrokerAddresses, BrokerRecord, Bundle, Lookup, Ownership};
+use super::ownership::{BrokerAddresses, BrokerRecord, Bundle, Lookup, Ownership, Reshape};
 use super::partitions::{PARTITIONS_MAX, Partitions};
 use super::policies::{PolicyLevel, PolicyStore};
 use super::quota::{Creating, Quotas};
@@ -197,7 +197,12 @@ impl Broker {
 
     /// Returns the bundles of a namespace, in order.
     pub async fn bundles(&self, namespace: &NamespaceName) -> Result<Vec<Bundle>, BrokerError> {
-        Ok(Bundle::all(namespace, self.ownership.namespaces.bundle_count(namespace).await?))
+        Ok(self.ownership.namespaces.read(namespace).await?.0.bundles().collect())
+    }
+
+    /// Splits or merges bundles. Their topics are closed, and clients open them again.
+    pub async fn reshape(&self, reshape: &Reshape) -> Result<(), BrokerError> {
+        self.ownership.reshape(reshape).await
     }
 
     /// Returns the registered broker that owns a bundle, unless it is this one.
@@ -328,7 +333,7 @@ impl Broker {
         if let Some(count) = self.partitions.count(name).await? {
             return Ok(count);
         }
-        self.ownership.namespaces.bundle_count(name.namespace()).await?;
+        self.require_namespace(name.namespace()).await?;
         let policies = self.policies.of_namespace(name.namespace());
         let (creates, partitions) = policies.topics_on_first_use();
         if (create && creates && partitions.is_none()) || self.exists(name).await? {
@@ -371,7 +376,7 @@ impl Broker {
         }
         let longest = name.with_partition(PARTITIONS_MAX - 1).to_string();
         TopicName::parse(&longest).map_err(|error| BrokerError::Invalid(error.to_string()))?;
-        self.ownership.namespaces.bundle_count(name.namespace()).await?;
+        self.require_namespace(name.namespace()).await?;
         if self.exists(name).await? {
             return Err(BrokerError::TopicExists(name.clone()));
         }
@@ -436,7 +441,7 @@ impl Broker {
             BrokerError::NotAllowed(_) => BrokerError::TopicExists(name.clone()),
             other => other,
         })?;
-        self.ownership.namespaces.bundle_count(name.namespace()).await?;
+        self.require_namespace(name.namespace()).await?;
         if self.exists(name).await? {
             return Err(BrokerError::TopicExists(name.clone()));
         }

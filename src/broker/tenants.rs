@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::access_record::AccessKey;
 use super::error::BrokerError;
 use super::followed_records::FollowedRecords;
+use super::ownership::depose_owners;
 use super::policies::{Policies, PolicyLevel};
 use super::quota::{Quotas, TenantQuota};
 use super::service::Broker;
@@ -209,6 +210,11 @@ impl Broker {
         Ok(recorded.into_iter().chain([NamespaceName::public_default()]).collect())
     }
 
+    /// Fails if a namespace does not exist, as last seen.
+    pub async fn require_namespace(&self, name: &NamespaceName) -> Result<(), BrokerError> {
+        self.ownership.namespaces.division(name).await.map(drop)
+    }
+
     /// Returns the namespaces of a tenant.
     pub(super) async fn namespaces_of(
         &self,
@@ -238,10 +244,10 @@ impl Broker {
         }
         // Exists afterwards with all its policies, never without them. Policies of a namespace that
         // exists stay as they are.
-        match self.ownership.namespaces.bundle_count(name).await {
+        match self.require_namespace(name).await {
             Err(BrokerError::NamespaceNotFound(_)) => {}
             Err(error) => return Err(error),
-            Ok(_) => return Err(BrokerError::Exists(format!("Namespace {name}"))),
+            Ok(()) => return Err(BrokerError::Exists(format!("Namespace {name}"))),
         }
         let level = PolicyLevel::Namespace(name.clone());
         let initial = |own: &mut Policies| {
@@ -254,16 +260,20 @@ impl Broker {
 
     /// Deletes a namespace without topics, with its policies and ACLs.
     pub async fn delete_namespace(&self, name: &NamespaceName) -> Result<(), BrokerError> {
-        let bundles = self.ownership.namespaces.bundle_count(name).await?;
+        let (division, version) = self.ownership.namespaces.read(name).await?;
         let in_use = || BrokerError::NotEmpty(format!("Cannot delete non empty namespace {name}"));
         if !self.topics(name).await?.is_empty() {
             return Err(in_use());
         }
-        self.ownership.namespaces.delete(name).await?;
-        // A topic created at the same time keeps its namespace.
-        if !self.topics(name).await?.is_empty() {
-            self.ownership.namespaces.create(name, Some(bundles)).await?;
-            return Err(in_use());
+        // `public/default` always exists, so it keeps its bundles.
+        if *name != NamespaceName::public_default() {
+            self.ownership.namespaces.delete(name, version).await?;
+            // A topic created at the same time keeps its namespace.
+            if !self.topics(name).await?.is_empty() {
+                self.ownership.namespaces.create_as(name, &division).await?;
+                return Err(in_use());
+            }
+            depose_owners(&self.metadata, name).await?;
         }
         self.change_access(AccessKey::Acls(Some(name)), &mut |record| record.acls.clear()).await?;
         self.policies.delete(&PolicyLevel::Namespace(name.clone())).await
@@ -295,7 +305,7 @@ impl Broker {
         match level {
             PolicyLevel::Namespace(name) => {
                 self.tenant(&name.tenant).await?;
-                self.ownership.namespaces.bundle_count(name).await.map(drop)
+                self.require_namespace(name).await
             }
             PolicyLevel::Topic(name) => self.partitions(name, false).await.map(drop),
         }

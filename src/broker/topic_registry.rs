@@ -165,6 +165,26 @@ impl TopicRegistry {
         logs.map(|(bundle, _)| bundle.clone()).collect()
     }
 
+    /// Returns the logs that this broker writes.
+    pub(super) fn logs(&self) -> Vec<(Bundle, Arc<BundleLog>)> {
+        let logs = self.lock().logs.clone().into_iter();
+        logs.filter_map(|(bundle, takeover)| Some((bundle, takeover.log()?))).collect()
+    }
+
+    pub(super) fn acquired(&self) -> Vec<Bundle> {
+        self.lock().acquired.keys().cloned().collect()
+    }
+
+    /// Returns the loaded topics of a bundle with their volumes.
+    pub(super) fn volumes(&self, bundle: &Bundle) -> Vec<(TopicName, u64)> {
+        let state = self.lock();
+        let serving = state.slots.iter().filter_map(|(name, ((of, _), slot))| match slot {
+            Slot::Serving(topic) if of == bundle => Some((name.clone(), traffic(topic).volume())),
+            Slot::Serving(_) | Slot::Loading(_) => None,
+        });
+        serving.collect()
+    }
+
     /// Returns the epoch under which this broker has acquired a bundle.
     pub(super) fn epoch(&self, bundle: &Bundle) -> Option<u64> {
         self.lock().acquired.get(bundle).copied()
@@ -182,7 +202,7 @@ impl TopicRegistry {
     /// Closes every topic of a released bundle, including those still being loaded.
     async fn close_topics(&self, bundle: &Bundle) {
         loop {
-            let (topics, loads) = {
+            let (mut topics, loads) = {
                 let mut state = self.lock();
                 let mut topics = Vec::new();
                 let mut loads = Vec::new();
@@ -204,6 +224,8 @@ impl TopicRegistry {
             }
             // Whatever the result, the slots are examined again.
             drop(join_all(loads).await);
+            // A closed topic waits for all others, so the busiest ones are served the longest.
+            topics.sort_by_cached_key(|topic| traffic(topic).volume());
             for group in topics.chunks(CLOSES_MAX) {
                 join_all(group.iter().map(Topic::unload)).await;
                 for topic in group {
@@ -218,10 +240,7 @@ impl TopicRegistry {
         let mut sums: BTreeMap<Bundle, Traffic> = BTreeMap::new();
         for ((bundle, _), slot) in self.lock().slots.values() {
             if let Slot::Serving(topic) = slot {
-                let (published, delivered) =
-                    (topic.shared().published.read(), topic.shared().delivered.read());
-                let traffic = Traffic { topics: 1, published, delivered };
-                sums.entry(bundle.clone()).or_default().add(&traffic);
+                sums.entry(bundle.clone()).or_default().add(&traffic(topic));
             }
         }
         sums
@@ -464,4 +483,10 @@ impl TopicRegistry {
         let logs = std::mem::take(&mut self.lock().logs);
         join_all(logs.into_values().map(Takeover::close)).await;
     }
+}
+
+/// Returns the traffic of a topic since it was loaded.
+fn traffic(topic: &Topic) -> Traffic {
+    let shared = topic.shared();
+    Traffic { topics: 1, published: shared.published.read(), delivered: shared.delivered.read() }
 }

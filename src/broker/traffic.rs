@@ -64,6 +64,11 @@ impl Traffic {
     pub(super) const fn bytes(&self) -> u64 {
         self.published.bytes + self.delivered.bytes
     }
+
+    /// Returns the messages or the KiB, whichever are more.
+    pub(super) fn volume(&self) -> u64 {
+        self.messages().max(self.bytes() / 1024)
+    }
 }
 
 /// The traffic between two samples. Rates are per second.

@@ -18,6 +18,17 @@ settings! {
         /// needs. An older backup of metadata may name deleted ones, and then cannot restore the bundle.
         #[allowed(SECOND..=TEN_YEARS)]
         pub bundle_ledger_keep_time: Duration = 900 * SECOND,
+        /// From format level 7 on: topics above which a bundle is split. The halves are merged again when
+        /// each has had at most a quarter of this and of `bundle_rate_max` for 20 `shedding_interval`s.
+        #[allowed(1..)]
+        pub bundle_topics_max: u64 = 20_000,
+        /// From format level 7 on: messages or KiB a second, published and delivered, above which a
+        /// bundle is split so that other brokers can take a part.
+        #[allowed(1..)]
+        pub bundle_rate_max: u64 = 100_000,
+        /// Rounds with little load after which a bundle may be merged.
+        #[internal]
+        pub light_rounds: u32 = 20,
         /// Loaded topics of a broker above which those without clients are unloaded within seconds.
         #[internal]
         pub awake_topics_max: usize = 10_000,

@@ -31,6 +31,9 @@ const PAUSE_MIN: Duration = Duration::from_millis(25);
 const PAUSE_MAX: Duration = Duration::from_secs(3);
 /// A segment takes changes of at least this many times the size of its checkpoint.
 const CHECKPOINT_FACTOR: u64 = 8;
+/// A segment that is older than a `trim_interval` ends at this part of its room. So the takeover of a log
+/// that is not busy replays little.
+const AGED_PART: u64 = 8;
 
 pub(super) struct Driver {
     log: Arc<BundleLog>,
@@ -114,6 +117,8 @@ impl Driver {
                 }
             }
         });
+        let (clock, aged_room) = (&log.services.runtime.clock, self.room - self.room / AGED_PART);
+        let (mut ageing, mut is_aged) = (clock.sleep(log.services.config.trim_interval), false);
         loop {
             self.accept();
             // Read before sending: a confirmation after a refusal must cause another turn.
@@ -126,10 +131,12 @@ impl Driver {
             if self.next.is_some() && self.pipeline.is_drained() {
                 return Ok(());
             }
-            let wants_next = self.room == 0 && self.next.is_none();
+            let is_full = self.room <= if is_aged { aged_room } else { 0 };
+            let wants_next = is_full && self.next.is_none();
             tokio::select! {
                 biased;
                 next = &mut creating, if wants_next => self.next = Some(next),
+                () = &mut ageing, if !is_aged => is_aged = true,
                 stored = segment.progress.wait_for(self.pipeline.first_undecided()) => stored?,
                 () = self.requests.woken() => {}
             }
@@ -193,7 +200,7 @@ impl Driver {
     /// Stores the table in a new segment and names that in the record. May be repeated only after an
     /// error of storage.
     pub(super) async fn begin_segment(&mut self) -> Result<Segment, ManagedLedgerError> {
-        let BundleLog { services, bundle, owner, table, writer, .. } = &*self.log;
+        let BundleLog { services, bundle, generation, owner, table, writer, .. } = &*self.log;
         let segment = match self.next.take() {
             Some(next) => next,
             None => Segment::create(services, bundle).await?,
@@ -204,13 +211,18 @@ impl Driver {
             discard(services, segment).await;
             return Err(error);
         }
-        let (key, value) = (record::key(bundle), LogRecord::encoded(ledger, *owner));
+        let value = LogRecord::new(Some(ledger), Some(*owner), *generation).encode();
+        let key = record::key(bundle);
         let clock = &services.runtime.clock;
         match compare_and_set(&services.metadata, clock, &key, value, self.expect).await {
             Ok(version) => self.expect = Expect::Version(version),
             Err(CasError::Conflict) => {
-                // If the other owner has continued from it after a lost answer, it has its own checkpoint.
-                discard(services, segment).await;
+                // After a lost answer, another owner may have continued from it and has its own
+                // checkpoint. But an heir that has sealed the record still needs it.
+                let found = LogRecord::load(&services.metadata, bundle).await?;
+                if found.is_none_or(|(record, _)| record.ledger != Some(ledger)) {
+                    discard(services, segment).await;
+                }
                 return Err(ManagedLedgerError::Fenced);
             }
             Err(CasError::Unknown(error)) => return Err(ManagedLedgerError::Metadata(error)),

@@ -2,7 +2,7 @@
 //! their names within the namespace. The content of records and values is not interpreted here.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use prost::{Message, Oneof};
+use prost::{Enumeration, Message, Oneof};
 
 /// No entry header begins with this byte.
 const FORMAT: u8 = 0xb1;
@@ -163,6 +163,18 @@ pub(super) struct ListedSegment {
     /// The weight of all its entries, needed or not.
     #[prost(uint64, tag = "3")]
     pub(super) weight: u64,
+    #[prost(enumeration = "Tenure", tag = "4")]
+    pub(super) tenure: i32,
+}
+
+/// The right of a log to one of its segments.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
+pub(super) enum Tenure {
+    Own = 0,
+    /// Its own after a split. Other heirs may read it until this one is settled.
+    Lent = 1,
+    /// It belongs to another heir of a split, and is never deleted from here.
+    Borrowed = 2,
 }
 
 /// A piece of the bytes of a [`Checkpoint`].

@@ -3,17 +3,21 @@
 //!
 //! The table has only confirmed changes, and new places are only in the last segment. So another segment
 //! without a place is needed by no later owner either, and even a deposed owner may delete it.
+//!
+//! After a split, one heir has the segments of the source and lends them to the others. These copy all that
+//! they need and then settle; the lender deletes none of them before.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures_util::{StreamExt, stream};
 
-use super::format::{Change, Entries, ListedSegment, Moved, Place};
+use super::format::{Change, Entries, ListedSegment, Moved, Place, Tenure};
 use super::log::BundleLog;
 use super::runs::Span;
 use super::table::Table;
 use crate::broker::managed_ledger::ManagedLedgerError;
+use crate::broker::ownership::change_division;
 use crate::domain::{Instant, LedgerId};
 use crate::{in_state, reached};
 
@@ -47,7 +51,7 @@ pub(super) fn survey(table: &Table, full: u64) -> (Vec<ListedSegment>, BTreeSet<
     for segment in &used {
         let weight = needed[&segment.number];
         let is_wasteful = 2 * weight < segment.weight || (has_many_small && is_small(segment));
-        if is_wasteful && copied < ROUND_SEGMENTS * full {
+        if (is_wasteful || segment.tenure() == Tenure::Borrowed) && copied < ROUND_SEGMENTS * full {
             copied += weight;
             sparse.insert(segment.number);
         }
@@ -98,13 +102,14 @@ pub(super) async fn copy_of(log: &BundleLog, piece: Piece) -> Result<Change, Man
     }
 }
 
-/// Works in rounds until the log ends.
-pub(super) async fn collect_garbage(log: Arc<BundleLog>) {
-    let mut collector = Collector { log: &log, unused: BTreeMap::new(), settled: None };
+/// Works in rounds until the log ends. `is_heir` if its bundle is not settled.
+pub(super) async fn collect_garbage(log: Arc<BundleLog>, is_heir: bool) {
+    let mut collector = Collector { log: &log, is_heir, unused: BTreeMap::new(), clean: None };
     log.until_end(Box::pin(async {
         loop {
             log.services.runtime.clock.sleep(log.services.config.trim_interval).await;
             collector.copy().await;
+            collector.settle().await;
             collector.delete().await;
         }
     }))
@@ -113,10 +118,11 @@ pub(super) async fn collect_garbage(log: Arc<BundleLog>) {
 
 struct Collector<'a> {
     log: &'a BundleLog,
-    /// Segments without a place, with the time at which that was first seen.
-    unused: BTreeMap<u32, (LedgerId, Instant)>,
+    is_heir: bool,
+    /// Segments without a place, with the time from which on nobody needs them.
+    unused: BTreeMap<u32, (ListedSegment, Instant)>,
     /// The last segment at a round that had nothing to copy. Every change alters its weight.
-    settled: Option<ListedSegment>,
+    clean: Option<ListedSegment>,
 }
 
 impl Collector<'_> {
@@ -125,14 +131,14 @@ impl Collector<'_> {
         let (config, now) = (&services.config.sharing, services.runtime.clock.now());
         let table = self.log.table.lock();
         let last = table.segments.last().copied();
-        if last == self.settled {
+        if last == self.clean {
             return Vec::new();
         }
         let (unused, sparse) = survey(&table, config.segment_weight);
         for segment in unused {
-            self.unused.entry(segment.number).or_insert((LedgerId(segment.ledger), now));
+            self.unused.entry(segment.number).or_insert((segment, now));
         }
-        self.settled = last.filter(|_| sparse.is_empty());
+        self.clean = last.filter(|_| sparse.is_empty());
         pieces(&table, &sparse, config.log_entry_bytes)
     }
 
@@ -155,18 +161,45 @@ impl Collector<'_> {
         }
     }
 
+    /// Records in the division that this heir borrows and lends nothing any more, if that is so.
+    async fn settle(&mut self) {
+        let BundleLog { services, bundle, generation, table, .. } = self.log;
+        if !self.is_heir || table.lock().borrows() {
+            return;
+        }
+        let settling = change_division(&services.metadata, &bundle.namespace, |division| {
+            division.settle(bundle, *generation)
+        });
+        match settling.await {
+            Ok(Some(true)) => {
+                reached!("bundle log: an heir was settled");
+                self.is_heir = false;
+            }
+            // The deletion of a namespace may be undone.
+            Ok(Some(false) | None) => {}
+            Err(error) => tracing::info!(%bundle, %error, "new bundle not settled; will retry"),
+        }
+    }
+
     /// Deletes unused segments. Checkpoints list them until then, so that the next owner can do it.
     async fn delete(&mut self) {
         let services = &self.log.services;
         let keep_time = services.config.sharing.bundle_ledger_keep_time;
-        for (number, (ledger, since)) in self.unused.clone() {
-            if services.runtime.clock.now().since(since) < keep_time {
+        for (number, (segment, since)) in self.unused.clone() {
+            let (ledger, now) = (LedgerId(segment.ledger), services.runtime.clock.now());
+            if self.is_heir && segment.tenure() == Tenure::Lent {
+                self.unused.insert(number, (segment, now));
                 continue;
             }
-            if let Err(error) = services.ledgers.delete(ledger).await {
-                return tracing::warn!(%ledger, %error, "segment not deleted; will retry");
+            if now.since(since) < keep_time {
+                continue;
             }
-            reached!("bundle log: a segment was deleted");
+            if segment.tenure() != Tenure::Borrowed {
+                if let Err(error) = services.ledgers.delete(ledger).await {
+                    return tracing::warn!(%ledger, %error, "segment not deleted; will retry");
+                }
+                reached!("bundle log: a segment was deleted");
+            }
             self.unused.remove(&number);
             self.log.table.lock().segments.retain(|segment| segment.number != number);
             self.log.readers.lock().remove(&number);

@@ -47,6 +47,7 @@ pub(super) type Request = (Option<Change>, Waiter);
 pub(in crate::broker) struct BundleLog {
     pub(super) services: Services,
     pub(super) bundle: Bundle,
+    pub(super) generation: u64,
     /// The number of this owner in the record.
     pub(super) owner: u64,
     pub(super) table: Mutex<Table>,
@@ -67,6 +68,7 @@ impl BundleLog {
     pub(super) fn new(
         services: Services,
         bundle: Bundle,
+        generation: u64,
         table: Table,
         requests: MailboxSender<Request>,
     ) -> Self {
@@ -74,6 +76,7 @@ impl BundleLog {
             owner: services.runtime.random.next(),
             services,
             bundle,
+            generation,
             table: Mutex::new(table),
             requests,
             holders: Mutex::default(),
@@ -117,6 +120,11 @@ impl BundleLog {
         self.table.lock().page(from, limit)
     }
 
+    /// Returns the number of its topics.
+    pub(in crate::broker) fn topics(&self) -> u64 {
+        self.table.lock().rows.len() as u64
+    }
+
     /// Returns true only if no other broker had taken the log over when this was called. Asks metadata
     /// only if the bookies give no proof.
     pub(in crate::broker) async fn is_owned(&self) -> Result<bool, ManagedLedgerError> {
@@ -128,7 +136,7 @@ impl BundleLog {
         let loading = LogRecord::load(&self.services.metadata, &self.bundle);
         let found = self.services.runtime.clock.timeout(RECORD_LIMIT, loading).await;
         let found = found.map_err(|late| ManagedLedgerError::Metadata(late.to_string()))??;
-        let is_owned = found.is_some_and(|(record, _)| record.owner == self.owner);
+        let is_owned = found.is_some_and(|(record, _)| record.owner == Some(self.owner));
         if !is_owned {
             reached!("bundle log: its record names another owner");
             self.end("another owner has taken the log of the bundle");

@@ -71,6 +71,15 @@ impl Segment {
     }
 }
 
+/// Fences the writer of a segment, and returns the table at its end.
+pub(super) async fn recovered_table(
+    ledgers: &LedgerClient,
+    ledger: LedgerId,
+) -> Result<Table, ManagedLedgerError> {
+    let last = ledgers.recover(ledger).await.map_err(failed)?.last_entry;
+    replay(ledgers, ledger, last).await
+}
+
 /// Returns the table after the entry `last` of a segment, which must be confirmed.
 pub(super) async fn replay(
     ledgers: &LedgerClient,

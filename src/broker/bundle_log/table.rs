@@ -8,7 +8,9 @@ use std::ops::Bound;
 
 use prost::Message;
 
-use super::format::{Change, ListedSegment, Place, Record, Row, SleepNote, Value, ValuePlaces};
+use super::format::{
+    Change, ListedSegment, Place, Record, Row, SleepNote, Tenure, Value, ValuePlaces,
+};
 use super::runs::{Run, Runs};
 use crate::domain::LedgerId;
 use crate::invariant;
@@ -103,8 +105,55 @@ impl Table {
     /// Continues in a new segment, whose checkpoint has this many entries and bytes.
     pub(super) fn begin_segment(&mut self, ledger: LedgerId, entries: u32, bytes: u64) {
         let number = self.segments.last().map_or(0, |last| last.number + 1);
-        self.segments.push(ListedSegment { number, ledger: ledger.0, weight: bytes });
+        let tenure = Tenure::Own.into();
+        self.segments.push(ListedSegment { number, ledger: ledger.0, weight: bytes, tenure });
         self.entries = entries;
+    }
+
+    /// Adds the topics of a source's table for which `is_own` holds, and its segments under new numbers.
+    pub(super) fn inherit(
+        &mut self,
+        mut source: Self,
+        tenure: Tenure,
+        is_own: impl Fn(&str) -> Result<bool, String>,
+    ) -> Result<(), String> {
+        let mut numbers = BTreeMap::new();
+        // The source was settled, so it needs none that it has borrowed.
+        for segment in source.segments.iter().filter(|one| one.tenure() != Tenure::Borrowed) {
+            let number = self.segments.len() as u32;
+            numbers.insert(segment.number, number);
+            self.segments.push(ListedSegment { number, tenure: tenure.into(), ..*segment });
+        }
+        let renumber = |place: &mut Place| {
+            let number = numbers.get(&place.segment);
+            place.segment = *number.ok_or_else(|| format!("no segment has {place:?}"))?;
+            Ok::<_, String>(())
+        };
+        for packed in &source.rows {
+            let (topic, mut row) = packed.unpack();
+            if !is_own(topic)? {
+                continue;
+            }
+            row.places().try_for_each(renumber)?;
+            for ledger in &row.ledgers {
+                let runs = source.ledgers.remove(ledger);
+                let mut runs = runs.ok_or_else(|| format!("no ledger {ledger}"))?.all().to_vec();
+                runs.iter_mut().try_for_each(|run| renumber(&mut run.place))?;
+                self.runs += runs.len();
+                self.ledgers.insert(*ledger, runs.into());
+            }
+            if !self.rows.insert(PackedRow::new(topic, &row)) {
+                return Err(format!("two sources have {topic}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether anything needed is in a borrowed segment.
+    pub(super) fn borrows(&self) -> bool {
+        let needed = self.needed();
+        let mut borrowed = self.segments.iter().filter(|one| one.tenure() == Tenure::Borrowed);
+        borrowed.any(|segment| needed.contains_key(&segment.number))
     }
 
     pub(super) fn ledger_of(&self, segment: u32) -> Option<LedgerId> {

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use super::driver::Driver;
 use super::garbage::collect_garbage;
+use super::inherit::inherit;
 use super::log::BundleLog;
 use super::record::LogRecord;
-use super::segment::{Services, failed, replay};
-use super::table::Table;
+use super::segment::{Services, failed, recovered_table};
 use crate::broker::managed_ledger::ManagedLedgerError;
-use crate::broker::ownership::{Bundle, keep_older_versions_out};
-use crate::domain::FormatLevel;
+use crate::broker::ownership::{Bundle, Division, Lineage, change_division, load_division};
+use crate::domain::{FormatLevel, LedgerId};
 use crate::metadata::Expect;
 use crate::runtime::{Watched, mailbox};
 use crate::{in_state, reached};
@@ -44,6 +44,11 @@ impl Takeover {
         })
     }
 
+    /// Returns the log if it was taken over and has not ended.
+    pub(in crate::broker) fn log(&self) -> Option<Arc<BundleLog>> {
+        self.0.get()?.ok()?.filter(|log| !log.has_ended())
+    }
+
     pub(in crate::broker) fn found_none(&self) -> bool {
         self.0.read(|outcome| matches!(outcome, Some(Ok(None))))
     }
@@ -60,28 +65,76 @@ impl Takeover {
     }
 }
 
+/// The origin of a new owner's table.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// The last segment of the bundle's log.
+    Segment(LedgerId),
+    /// The logs of its sources, if it has any.
+    Sources,
+}
+
+impl Origin {
+    /// Returns `None` if the record shows that the lineage, which was read before it, is out of date.
+    pub(super) fn of(lineage: &Lineage, record: Option<&LogRecord>) -> Option<Self> {
+        let Some(record) = record else { return Some(Self::Sources) };
+        // An earlier generation without heirs is left by a deleted namespace, and its owner may still write.
+        let is_own = record.generation == lineage.generation || lineage.sources.is_empty();
+        match record.ledger {
+            _ if record.generation > lineage.generation => None,
+            Some(ledger) if is_own && !record.is_sealed() => Some(Self::Segment(ledger)),
+            _ => Some(Self::Sources),
+        }
+    }
+}
+
 async fn take_over(services: Services, bundle: Bundle) -> Outcome {
-    let found = LogRecord::load(&services.metadata, &bundle).await?;
-    if found.is_none() && services.config.formats.writes < FormatLevel::Seven {
+    let Services { metadata, ledgers, config, .. } = &services;
+    let division = load_division(metadata, &bundle.namespace).await?;
+    let (record, version) = LogRecord::load(metadata, &bundle).await?.unzip();
+    let lineage = match division {
+        Some((division, _)) => division.lineage(&bundle),
+        // The deletion of a namespace lists its topics once more.
+        None if record.is_some_and(|record| record.is_sealed()) => None,
+        None => {
+            let generation = record.map_or(0, |record| record.generation);
+            Some(Lineage { generation, sources: Vec::new() })
+        }
+    };
+    let origin = lineage.as_ref().and_then(|lineage| Origin::of(lineage, record.as_ref()));
+    let Some((lineage, origin)) = lineage.zip(origin) else {
+        reached!("bundle log: its bundle was replaced");
+        return Err(ManagedLedgerError::Fenced);
+    };
+    if record.is_none() && lineage.generation == 0 && config.formats.writes < FormatLevel::Seven {
         return Ok(None);
     }
     let _state = in_state!("bundle log: takeover");
-    keep_older_versions_out(&services.metadata, &bundle.namespace).await?;
-    let (table, expect) = match found {
-        None => (Table::default(), Expect::Absent),
-        Some((LogRecord { ledger, .. }, version)) => {
-            let last = services.ledgers.recover(ledger).await.map_err(failed)?.last_entry;
+    change_division(metadata, &bundle.namespace, Division::allow_logs).await?;
+    let table = match origin {
+        Origin::Segment(ledger) => {
             reached!("bundle log: replayed by the next owner");
-            (replay(&services.ledgers, ledger, last).await?, Expect::Version(version))
+            recovered_table(ledgers, ledger).await?
+        }
+        Origin::Sources => {
+            if let Some(left) = record.filter(|one| !one.is_sealed()).and_then(|one| one.ledger) {
+                // Fences the owner of a log that a deleted namespace has left.
+                ledgers.recover(left).await.map_err(failed)?;
+            }
+            inherit(&services, &bundle, &lineage).await?
         }
     };
+    let expect = version.map_or(Expect::Absent, Expect::Version);
     // Requests are bounded by their senders.
     let (sender, requests) = mailbox(0);
-    let log = Arc::new(BundleLog::new(services, bundle, table, sender));
+    let log = Arc::new(BundleLog::new(services, bundle, lineage.generation, table, sender));
     let mut driver = Driver::new(Arc::clone(&log), requests, expect);
     let segment = driver.begin_segment().await?;
     let tasks = &log.services.runtime.tasks;
     tasks.spawn("bundle log", driver.run(segment));
-    tasks.spawn("bundle log garbage", collect_garbage(Arc::clone(&log)));
+    tasks.spawn(
+        "bundle log garbage",
+        collect_garbage(Arc::clone(&log), !lineage.sources.is_empty()),
+    );
     Ok(Some(log))
 }

@@ -10,10 +10,13 @@ use super::checkpoint::{Replay, checkpoint};
 use super::format::{Change, Entries, Moved, Place, Record, SleepNote, Value, to_entries};
 use super::garbage::{Piece, pieces, survey};
 use super::pipeline::Pipeline;
+use super::record::LogRecord;
 use super::runs::Span;
 use super::table::Table;
+use super::takeover::Origin;
 use super::wakefulness::{Activity, Wakefulness};
-use crate::domain::{EntryId, Instant, LedgerId};
+use crate::broker::ownership::{Bundle, Lineage};
+use crate::domain::{EntryId, Instant, LedgerId, NamespaceName};
 
 #[derive(Clone, Debug, Default, PartialEq)]
 struct TopicModel {
@@ -197,4 +200,22 @@ fn a_topic_sleeps_only_without_readers_work_and_recent_use() {
         [Activity::Working, idle, idle].map(|seen| topic.kept(seen, Instant(30), patience));
     assert_eq!(asleep, [false, false, true]);
     assert!(!topic.touch());
+}
+
+#[test]
+fn an_owner_continues_only_the_log_of_its_own_bundle() {
+    let origin = |has_sources: bool, owner: Option<u64>, generation| {
+        let mut sources = Bundle::all(&NamespaceName::public_default(), 1);
+        sources.retain(|_| has_sources);
+        let record = LogRecord::new(Some(LedgerId(7)), owner, generation);
+        Origin::of(&Lineage { generation: 2, sources }, Some(&record))
+    };
+    let (live, sealed, continues) = (Some(1), None, Some(Origin::Segment(LedgerId(7))));
+    assert_eq!(origin(true, live, 2), continues, "an heir that has had an owner");
+    assert_eq!(origin(true, sealed, 1), Some(Origin::Sources), "merged into an earlier range");
+    assert_eq!([origin(false, sealed, 3), origin(false, live, 4)], [None, None], "replaced");
+    // Records that a deleted namespace has left.
+    assert_eq!(origin(false, live, 1), continues);
+    assert_eq!(origin(false, sealed, 2), Some(Origin::Sources));
+    assert_eq!(origin(true, live, 1), Some(Origin::Sources));
 }

@@ -72,7 +72,7 @@ impl Broker {
             }
             loaded => loaded?,
         };
-        let epoch = self.ownership.own_epoch(&self.bundle_of(name).await?);
+        let epoch = self.ownership.own_epoch(&self.bundle_of(name).await?).await?;
         let leader_epoch = epoch.ok_or_else(|| BrokerError::NotServed(name.clone()))?;
         Ok(Partition { log: topic.log()?.clone(), topic, leader_epoch })
     }

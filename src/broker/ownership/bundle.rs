@@ -6,7 +6,6 @@
 //! `0x40000000_0x80000000`.
 
 use crate::domain::{NamespaceName, TopicName};
-use crate::invariant;
 
 /// Bundles per namespace; more are refused.
 pub const BUNDLES_OF_NAMESPACE_MAX: u32 = 128;
@@ -27,30 +26,42 @@ pub(super) fn crc32(bytes: &[u8]) -> u32 {
 pub struct Bundle {
     pub namespace: NamespaceName,
     /// The first hash in the range.
-    lower: u32,
+    pub(super) lower: u32,
     /// The first hash after the range; `u32::MAX` belongs to the last range.
-    upper: u32,
+    pub(super) upper: u32,
 }
 
 impl Bundle {
-    /// Returns the bundle of a topic in a namespace of `count` bundles.
-    pub fn of(name: &TopicName, count: u32) -> Self {
-        let hash = topic_hash(name);
-        let bounds = boundaries(count);
-        let index = bounds.iter().skip(1).take_while(|bound| **bound <= hash).count();
-        // Only `u32::MAX`, the last bound, can equal a hash without starting a range.
-        Self::at(name.namespace(), &bounds, index.min(bounds.len().saturating_sub(2)))
-    }
-
-    fn at(namespace: &NamespaceName, bounds: &[u32], index: usize) -> Self {
-        let bound = |index: usize| bounds.get(index).copied().unwrap_or(u32::MAX);
-        Self { namespace: namespace.clone(), lower: bound(index), upper: bound(index + 1) }
-    }
-
-    /// Returns every bundle of a namespace, in order.
+    /// Returns the bundles of a namespace that is divided into `count` equal ranges, in order.
     pub fn all(namespace: &NamespaceName, count: u32) -> Vec<Self> {
-        let bounds = boundaries(count);
-        (0..bounds.len() - 1).map(|index| Self::at(namespace, &bounds, index)).collect()
+        let count = count.clamp(1, BUNDLES_OF_NAMESPACE_MAX);
+        let step = (1_u64 << 32) / u64::from(count);
+        let lower = |index: u32| (u64::from(index) * step) as u32;
+        let bundle = |index| Self {
+            namespace: namespace.clone(),
+            lower: lower(index),
+            upper: if index + 1 == count { u32::MAX } else { lower(index + 1) },
+        };
+        (0..count).map(bundle).collect()
+    }
+
+    /// Returns the first hash of the range and the first one after it.
+    pub const fn bounds(&self) -> (u32, u32) {
+        (self.lower, self.upper)
+    }
+
+    /// Returns the hash at which the second half of the range begins.
+    pub const fn middle(&self) -> u32 {
+        self.lower + (self.upper - self.lower).div_ceil(2)
+    }
+
+    /// Returns whether a topic of the namespace is in this bundle.
+    pub fn holds(&self, name: &TopicName) -> bool {
+        self.covers(topic_hash(name))
+    }
+
+    pub(super) const fn covers(&self, hash: u32) -> bool {
+        self.lower <= hash && (hash < self.upper || self.upper == u32::MAX)
     }
 
     /// Returns the range in Pulsar's notation, `0x00000000_0x40000000`.
@@ -78,23 +89,12 @@ impl std::fmt::Display for Bundle {
     }
 }
 
-/// Returns the start of each of `count` equal ranges, and the end of the last.
-pub fn boundaries(count: u32) -> Vec<u32> {
-    let count = count.clamp(1, BUNDLES_OF_NAMESPACE_MAX);
-    let step = (1_u64 << 32) / u64::from(count);
-    let begins = (0..u64::from(count)).map(|index| u32::try_from(index * step).unwrap_or(u32::MAX));
-    let boundaries: Vec<u32> = begins.chain([u32::MAX]).collect();
-    invariant!(boundaries.is_sorted_by(|one, next| one < next), "one of {count} bundles is empty");
-    boundaries
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn ranges_are_written_as_pulsar_writes_them() {
-        assert_eq!(boundaries(4), [0, 0x4000_0000, 0x8000_0000, 0xc000_0000, u32::MAX]);
         let namespace = NamespaceName::parse("t/n").unwrap();
         let names: Vec<_> = Bundle::all(&namespace, 2).iter().map(ToString::to_string).collect();
         assert_eq!(names, ["t/n/0x00000000_0x80000000", "t/n/0x80000000_0xffffffff"]);
@@ -114,11 +114,10 @@ mod tests {
             let mut found = std::collections::BTreeSet::new();
             for number in 0..2000 {
                 let name = TopicName::parse(&format!("persistent://a/b/t{number}")).unwrap();
-                let bundle = Bundle::of(&name, count);
-                let hash = topic_hash(&name);
-                assert!(bundle.lower <= hash && (hash < bundle.upper || bundle.upper == u32::MAX));
-                assert!(Bundle::all(name.namespace(), count).contains(&bundle));
-                found.insert(bundle);
+                let mut bundles = Bundle::all(name.namespace(), count);
+                bundles.retain(|bundle| bundle.holds(&name));
+                assert_eq!(bundles.len(), 1);
+                found.extend(bundles);
             }
             assert_eq!(found.len(), count as usize, "all ranges are in use");
         }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 use super::bundle::Bundle;
+use super::division::replaced;
 use super::driver::{self, Driver, Input};
 use super::load::{LoadFigures, choose};
 use super::load_meter::LoadMeter;
@@ -75,13 +76,13 @@ struct Joined {
 
 /// Ownership of bundles in the cluster.
 pub(in crate::broker) struct Ownership {
-    runtime: Runtime,
-    metadata: Metadata,
+    pub(super) runtime: Runtime,
+    pub(super) metadata: Metadata,
     config: OwnershipConfig,
-    topics: Arc<TopicRegistry>,
+    pub(super) topics: Arc<TopicRegistry>,
     pub(in crate::broker) namespaces: Arc<Namespaces>,
     joined: OnceLock<Joined>,
-    meter: Arc<Mutex<LoadMeter>>,
+    pub(super) meter: Arc<Mutex<LoadMeter>>,
     pub(in crate::broker) history: Arc<TrafficHistory>,
     stop: Shutdown,
     outdated: Shutdown,
@@ -153,29 +154,33 @@ impl Ownership {
             Driver::new(runtime.clone(), Arc::clone(metadata), Arc::clone(&self.topics), instance);
         runtime.tasks.spawn("ownership", driver.run(receiver, self.stop.signal()));
         let watching = driver::watch(runtime.clone(), Arc::clone(metadata), inputs.clone());
-        let stop = self.stop.signal();
-        runtime.tasks.spawn("ownership watch", async move {
-            tokio::select! {
-                biased;
-                () = stop.triggered() => {}
-                () = watching => {}
-            }
-        });
-        let (namespaces, stop) = (Arc::clone(&self.namespaces), self.stop.signal());
-        runtime.tasks.spawn("namespace watch", async move {
-            tokio::select! {
-                biased;
-                () = stop.triggered() => {}
-                () = namespaces.follow() => {}
-            }
-        });
+        self.spawn_until_stop("ownership watch", watching);
+        let namespaces = Arc::clone(&self.namespaces);
+        self.spawn_until_stop("namespace watch", async move { namespaces.follow().await });
         let joined = Joined { instance, addresses, inputs, registration };
         if self.joined.set(joined).is_err() {
             tracing::warn!("the broker joined twice");
         }
+        self.spawn_until_stop("divisions", Arc::clone(self).follow_divisions());
         if !self.config.shedding_interval.is_zero() {
-            runtime.tasks.spawn("shedding", Arc::clone(self).shed());
+            self.spawn_until_stop("shedding", Arc::clone(self).shed());
+            self.spawn_until_stop("reshaping", Arc::clone(self).reshape_by_load());
         }
+    }
+
+    fn spawn_until_stop(
+        &self,
+        name: &'static str,
+        work: impl Future<Output = ()> + Send + 'static,
+    ) {
+        let stop = self.stop.signal();
+        self.runtime.tasks.spawn(name, async move {
+            tokio::select! {
+                biased;
+                () = stop.triggered() => {}
+                () = work => {}
+            }
+        });
     }
 
     /// Completes when metadata was restored from a backup while this broker was running; otherwise never.
@@ -198,7 +203,7 @@ impl Ownership {
         &self,
         name: &TopicName,
     ) -> Result<Bundle, BrokerError> {
-        Ok(Bundle::of(name, self.namespaces.bundle_count(name.namespace()).await?))
+        Ok(self.namespaces.division(name.namespace()).await?.bundle_of(name))
     }
 
     /// Finds the broker that serves a topic. Takes an unserved topic if `authoritative` is set or
@@ -237,7 +242,7 @@ impl Ownership {
                     return Ok(Lookup::Redirect(candidate.1));
                 }
             }
-            match self.ask(|reply| Input::Acquire(bundle.clone(), reply)).await? {
+            match self.acquire(&bundle).await? {
                 Answer::Here => return Ok(Lookup::Local),
                 Answer::NotNow(reason) => return Err(BrokerError::NotReady(reason)),
                 Answer::Elsewhere(_) | Answer::Done => {
@@ -250,9 +255,30 @@ impl Ownership {
         ))
     }
 
-    /// Returns the leader epoch of a bundle that this broker serves.
-    pub(in crate::broker) fn own_epoch(&self, bundle: &Bundle) -> Option<i32> {
-        self.topics.epoch(bundle).map(Leader::narrow)
+    async fn acquire(&self, bundle: &Bundle) -> Result<Answer, BrokerError> {
+        let answer = self.ask(|reply| Input::Acquire(bundle.clone(), reply)).await?;
+        let division = self.namespaces.division(&bundle.namespace).await;
+        if division.is_ok_and(|division| !division.has(bundle)) {
+            reached!("ownership: a bundle was replaced while it was taken");
+            // Makes `follow_divisions` release it.
+            self.namespaces.forget(&bundle.namespace);
+        }
+        Ok(answer)
+    }
+
+    /// Returns the leader epoch that stands for an epoch of the bundle's ownership.
+    async fn leader_epoch(&self, bundle: &Bundle, epoch: u64) -> Result<i32, BrokerError> {
+        let first = self.namespaces.division(&bundle.namespace).await?.first_epoch(bundle);
+        Ok(Leader::narrow(first.ok_or_else(|| replaced(bundle))? + epoch))
+    }
+
+    /// Returns the leader epoch of a bundle, if this broker serves it.
+    pub(in crate::broker) async fn own_epoch(
+        &self,
+        bundle: &Bundle,
+    ) -> Result<Option<i32>, BrokerError> {
+        let Some(epoch) = self.topics.epoch(bundle) else { return Ok(None) };
+        self.leader_epoch(bundle, epoch).await.map(Some)
     }
 
     /// Returns the owner of a bundle, or the broker that should take it. Loads no topic.
@@ -263,20 +289,19 @@ impl Ownership {
         };
         if !self.topics.is_served(bundle) {
             // Read before the owner: clients would keep a former owner that came with a newer epoch.
-            let found = self.metadata.get(&OwnershipRecord::key(bundle)).await?;
-            let record = found.map(|found| OwnershipRecord::decode(&found.value)).transpose();
-            let epoch = record.map_err(BrokerError::Metadata)?.map_or(0, |record| record.epoch);
+            let record = OwnershipRecord::load(&self.metadata, bundle).await?;
+            let epoch = self.leader_epoch(bundle, record.map_or(0, |record| record.epoch)).await?;
             let owner = match self.live_owner(bundle).await? {
                 Some(owner) => owner,
                 None => self.candidate(bundle).await?,
             };
             if owner.0 != joined.instance {
-                return leader(owner, Leader::narrow(epoch));
+                return leader(owner, epoch);
             }
-            self.ask(|reply| Input::Acquire(bundle.clone(), reply)).await?;
+            self.acquire(bundle).await?;
         }
         let changing = || BrokerError::NotReady(format!("the owner of {bundle} is changing"));
-        let epoch = self.own_epoch(bundle).ok_or_else(changing)?;
+        let epoch = self.own_epoch(bundle).await?.ok_or_else(changing)?;
         leader((joined.instance, joined.addresses.clone()), epoch)
     }
 
@@ -285,11 +310,8 @@ impl Ownership {
         &self,
         bundle: &Bundle,
     ) -> Result<Option<(BrokerInstance, BrokerAddresses)>, BrokerError> {
-        let Some(found) = self.metadata.get(&OwnershipRecord::key(bundle)).await? else {
-            return Ok(None);
-        };
-        let record = OwnershipRecord::decode(&found.value).map_err(BrokerError::Metadata)?;
-        let Some(owner) = record.owner else { return Ok(None) };
+        let record = OwnershipRecord::load(&self.metadata, bundle).await?;
+        let Some(owner) = record.and_then(|record| record.owner) else { return Ok(None) };
         let Some(found) = self.metadata.get(&owner.key()).await? else { return Ok(None) };
         let broker = BrokerRecord::decode(&found.value).map_err(BrokerError::Metadata)?;
         if self.is_refused(owner, &broker).await {
@@ -412,12 +434,7 @@ impl Ownership {
     async fn shed(self: Arc<Self>) {
         let mut shedder = Shedder::new(self.config.shedding);
         loop {
-            let stop = self.stop.signal();
-            tokio::select! {
-                biased;
-                () = stop.triggered() => return,
-                () = self.runtime.clock.sleep(self.config.shedding_interval) => {}
-            }
+            self.runtime.clock.sleep(self.config.shedding_interval).await;
             let Ok(joined) = self.joined() else { return };
             let Ok(brokers) = self.brokers().await else { continue };
             let (own, others): (Vec<_>, Vec<_>) =

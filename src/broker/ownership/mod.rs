@@ -4,6 +4,8 @@
 //! (`docs/internals/ownership.md`).
 
 pub mod bundle;
+mod division;
+mod division_record;
 mod driver;
 mod handle;
 mod listeners;
@@ -13,14 +15,20 @@ pub mod machine;
 mod namespaces;
 mod record;
 mod registration;
+mod reshape;
+mod reshaper;
 pub mod shedding;
 #[cfg(test)]
 mod tests;
 
-pub use bundle::{Bundle, boundaries};
+pub use bundle::Bundle;
+pub(super) use division::replaced;
+pub use division::{Division, Lineage, Reshape};
+pub(super) use division_record::change_division;
+pub use division_record::load_division;
 pub(super) use handle::Ownership;
 pub use handle::{Leader, Lookup};
 pub use listeners::{ListenerUrls, parse_listeners};
 pub use load::LoadFigures;
 pub use record::{BrokerAddresses, BrokerInstance, BrokerRecord};
-pub(super) use record::{is_owned_still, keep_older_versions_out};
+pub(super) use record::{depose_owners, has_live_owner, is_owned_still};

@@ -1,15 +1,20 @@
-//! The existing namespaces: each has a record with its number of bundles.
+//! The existing namespaces, and a cache of their divisions into bundles.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use super::bundle::BUNDLES_OF_NAMESPACE_MAX;
-use super::record::{BUNDLES_PREFIX, BundlesRecord};
+use super::division::Division;
+use super::division_record::{BUNDLES_PREFIX, key, load_division};
+use super::record::depose_owners;
+use crate::broker::bundle_log::last_generation;
 use crate::broker::error::BrokerError;
 use crate::domain::NamespaceName;
-use crate::metadata::{Expect, Followed, Follower, Metadata, MetadataError, Pages, WatchEvent};
-use crate::runtime::{Mutex, Runtime};
+use crate::metadata::{
+    Expect, Followed, Follower, Metadata, MetadataError, Pages, Revision, WatchEvent,
+};
+use crate::runtime::{Runtime, Watched};
 
-/// Namespaces whose bundle count is cached; the counts of others are read each time.
+/// Namespaces whose divisions are cached; those of others are read each time.
 const NAMESPACES_MAX: usize = 100_000;
 
 pub(in crate::broker) struct Namespaces {
@@ -17,93 +22,111 @@ pub(in crate::broker) struct Namespaces {
     metadata: Metadata,
     /// Bundles of a new namespace.
     bundles: u32,
-    known: Mutex<Known>,
+    known: Watched<Known>,
 }
 
 #[derive(Default)]
 struct Known {
-    /// Bundles of each namespace.
-    counts: BTreeMap<NamespaceName, u32>,
-    /// Deletions seen. A count read before a deletion is not kept.
-    deletions: u64,
+    divisions: BTreeMap<NamespaceName, Arc<Division>>,
+    /// Namespaces with a split or merge that is not complete.
+    unsettled: BTreeSet<NamespaceName>,
+    /// Changes seen. A division read before a change is not kept.
+    changes: u64,
 }
 
 impl Known {
     fn forget(&mut self, name: &NamespaceName) {
-        self.counts.remove(name);
-        self.deletions += 1;
+        self.divisions.remove(name);
+        self.changes += 1;
+    }
+
+    fn take(&mut self, event: &WatchEvent) {
+        let Some(name) = name_of(event.key()) else { return };
+        self.forget(&name);
+        self.unsettled.remove(&name);
+        if let WatchEvent::Put { value, .. } = event
+            && Division::decode(&name, &value.value).is_ok_and(|new| new.heirs().next().is_some())
+        {
+            self.unsettled.insert(name);
+        }
     }
 }
 
 impl Namespaces {
     pub(super) fn new(runtime: Runtime, metadata: Metadata, bundles: u32) -> Self {
-        Self { runtime, metadata, bundles, known: Mutex::default() }
+        Self { runtime, metadata, bundles, known: Watched::default() }
     }
 
-    /// Forgets namespaces that other brokers delete.
+    /// Forgets the divisions that other brokers change or delete.
     pub(super) async fn follow(&self) {
         let mut follower = Follower::new(&self.runtime.clock, &self.metadata, BUNDLES_PREFIX);
         loop {
-            match follower.next().await {
-                Followed::Changes(events) => {
-                    for event in events {
-                        if let WatchEvent::Deleted { key, .. } = event
-                            && let Some(name) = name_of(&key)
-                        {
-                            self.known.lock().forget(&name);
-                        }
-                    }
+            let news = follower.next().await;
+            self.known.update(|known| match news {
+                Followed::Changes(events) => events.iter().for_each(|event| known.take(event)),
+                // A namespace may have been deleted while there was no watch.
+                Followed::Present(present) => {
+                    known.divisions.clear();
+                    known.unsettled.retain(|name| present.contains(&key(name)));
+                    known.changes += 1;
                 }
-                // A namespace may have been deleted and created again meanwhile.
-                Followed::Present(_) => {
-                    let mut known = self.known.lock();
-                    known.counts.clear();
-                    known.deletions += 1;
-                }
-            }
+            });
         }
     }
 
-    /// Returns the number of bundles in a namespace. Fails if the namespace does not exist;
-    /// `public/default` is created at its first use.
-    pub(in crate::broker) async fn bundle_count(
+    /// Makes the next use read the division of a namespace again. Counts as a change.
+    pub(super) fn forget(&self, name: &NamespaceName) {
+        self.known.update(|known| known.forget(name));
+    }
+
+    /// Returns a future that completes at the first change after this call.
+    pub(super) fn changed(&self) -> impl Future<Output = ()> {
+        let seen = self.known.read(|known| known.changes);
+        self.known.wait_until(move |known| (known.changes != seen).then_some(()))
+    }
+
+    pub(super) fn unsettled(&self) -> BTreeSet<NamespaceName> {
+        self.known.read(|known| known.unsettled.clone())
+    }
+
+    /// Returns the division of a namespace, which may be out of date. Fails if the namespace does not
+    /// exist; `public/default` is created at its first use.
+    pub(in crate::broker) async fn division(
         &self,
         namespace: &NamespaceName,
-    ) -> Result<u32, BrokerError> {
-        let deletions = {
-            let known = self.known.lock();
-            if let Some(count) = known.counts.get(namespace) {
-                return Ok(*count);
-            }
-            known.deletions
+    ) -> Result<Arc<Division>, BrokerError> {
+        let cached = |known: &Known| known.divisions.get(namespace).cloned().ok_or(known.changes);
+        let changes = match self.known.read(cached) {
+            Ok(division) => return Ok(division),
+            Err(changes) => changes,
         };
-        let count = match self.recorded_count(namespace).await? {
-            Some(count) => count,
-            None if *namespace == NamespaceName::public_default() => {
-                // If another broker is faster, its record is valid.
-                let created = self.create(namespace, None).await;
-                match self.recorded_count(namespace).await? {
-                    Some(count) => count,
-                    None => {
-                        created?;
-                        let reason = "the namespace is being created".to_owned();
-                        return Err(BrokerError::NotReady(reason));
-                    }
-                }
+        let division = Arc::new(Box::pin(self.read(namespace)).await?.0);
+        self.known.update(|known| {
+            if known.changes == changes && known.divisions.len() < NAMESPACES_MAX {
+                known.divisions.insert(namespace.clone(), Arc::clone(&division));
             }
-            None => return Err(BrokerError::NamespaceNotFound(namespace.clone())),
-        };
-        let mut known = self.known.lock();
-        if known.deletions == deletions && known.counts.len() < NAMESPACES_MAX {
-            known.counts.insert(namespace.clone(), count);
-        }
-        Ok(count)
+        });
+        Ok(division)
     }
 
-    async fn recorded_count(&self, namespace: &NamespaceName) -> Result<Option<u32>, BrokerError> {
-        let found = self.metadata.get(&BundlesRecord::key(namespace)).await?;
-        let record = found.map(|found| BundlesRecord::decode(&found.value)).transpose();
-        Ok(record.map_err(BrokerError::Metadata)?.map(|record| record.bundles))
+    /// Returns the division of a namespace as [`Self::division`] does, but from metadata.
+    pub(in crate::broker) async fn read(
+        &self,
+        namespace: &NamespaceName,
+    ) -> Result<(Division, Revision), BrokerError> {
+        if let Some(found) = load_division(&self.metadata, namespace).await? {
+            return Ok(found);
+        }
+        if *namespace != NamespaceName::public_default() {
+            return Err(BrokerError::NamespaceNotFound(namespace.clone()));
+        }
+        // If another broker is faster, its record is valid.
+        let created = self.create(namespace, None).await;
+        if let Some(found) = load_division(&self.metadata, namespace).await? {
+            return Ok(found);
+        }
+        created?;
+        Err(BrokerError::NotReady("the namespace is being created".to_owned()))
     }
 
     /// Creates a namespace with a number of bundles, or with the configured number.
@@ -112,9 +135,23 @@ impl Namespaces {
         namespace: &NamespaceName,
         bundles: Option<u32>,
     ) -> Result<(), BrokerError> {
-        let bundles = bundles.unwrap_or(self.bundles).clamp(1, BUNDLES_OF_NAMESPACE_MAX);
-        let (key, value) = (BundlesRecord::key(namespace), BundlesRecord::new(bundles).encode());
-        match self.metadata.put(&key, value, Expect::Absent, None).await {
+        // The records of logs outlive their namespace.
+        let left = last_generation(&self.metadata, namespace).await?;
+        let count = bundles.unwrap_or(self.bundles);
+        self.create_as(namespace, &Division::even(namespace, count, left.unwrap_or(0))).await?;
+        if left.is_some() {
+            // A broker that has missed the deletion would go on with such a log, even as an heir's.
+            depose_owners(&self.metadata, namespace).await?;
+        }
+        Ok(())
+    }
+
+    pub(in crate::broker) async fn create_as(
+        &self,
+        namespace: &NamespaceName,
+        division: &Division,
+    ) -> Result<(), BrokerError> {
+        match self.metadata.put(&key(namespace), division.encode(), Expect::Absent, None).await {
             Ok(_) => Ok(()),
             Err(MetadataError::VersionMismatch { .. }) => {
                 Err(BrokerError::Exists(format!("Namespace {namespace}")))
@@ -123,16 +160,21 @@ impl Namespaces {
         }
     }
 
-    /// Deletes the record of a namespace.
+    /// Deletes the record of a namespace, unless it has changed since `version`.
     pub(in crate::broker) async fn delete(
         &self,
         namespace: &NamespaceName,
+        version: Revision,
     ) -> Result<(), BrokerError> {
-        let deleted = self.metadata.delete(&BundlesRecord::key(namespace), Expect::Any).await;
-        self.known.lock().forget(namespace);
+        let deleted = self.metadata.delete(&key(namespace), Expect::Version(version)).await;
+        self.forget(namespace);
         match deleted {
-            Ok(()) | Err(MetadataError::VersionMismatch { .. }) => Ok(()),
-            Err(error) => Err(error.into()),
+            Err(MetadataError::VersionMismatch { .. }) => {
+                let changed = format!("the bundles of {namespace} are being changed");
+                let left = self.metadata.get(&key(namespace)).await?;
+                left.map_or(Ok(()), |_| Err(BrokerError::NotReady(changed)))
+            }
+            deleted => Ok(deleted?),
         }
     }
 

@@ -4,7 +4,7 @@
 //! | --- | --- | --- |
 //! | `/brokers/<instance>` | a reachable broker | yes |
 //! | `/ownership/<tenant>/<namespace>/<range>` | a bundle's owner and epoch | no: the epoch must outlive owners |
-//! | `/bundles/<tenant>/<namespace>` | the number of bundles, fixed at the namespace's first use | no |
+//! | `/bundles/<tenant>/<namespace>` | the division into bundles (`division.rs`) | no |
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -20,12 +20,8 @@ use crate::metadata::{Expect, Metadata, MetadataError, Pages};
 pub(in crate::broker) const BROKERS_PREFIX: &str = "/brokers/";
 /// Key prefix of ownership records.
 pub(super) const OWNERSHIP_PREFIX: &str = "/ownership/";
-/// Key prefix of bundle counts.
-pub(in crate::broker) const BUNDLES_PREFIX: &str = "/bundles/";
 
 const FORMAT: u32 = 1;
-/// The format of the record of a namespace whose bundles may have logs.
-const FORMAT_WITH_LOGS: u32 = 2;
 
 /// One start of a broker: a number from the cluster's counter, unique to that start. A restarted
 /// broker is another instance.
@@ -142,6 +138,14 @@ impl OwnershipRecord {
         format!("{OWNERSHIP_PREFIX}{bundle}")
     }
 
+    pub(super) async fn load(
+        metadata: &Metadata,
+        bundle: &Bundle,
+    ) -> Result<Option<Self>, MetadataError> {
+        let found = metadata.get(&Self::key(bundle)).await?;
+        found.map(|found| Self::decode(&found.value)).transpose().map_err(MetadataError::Refused)
+    }
+
     pub(super) fn bundle_of_key(key: &str) -> Option<Bundle> {
         Bundle::parse(key.strip_prefix(OWNERSHIP_PREFIX)?)
     }
@@ -177,6 +181,30 @@ pub(super) async fn bundles_of(
     Ok(bundles)
 }
 
+/// Takes all bundles of a namespace from their owners. These close them, and load no further topic.
+pub(in crate::broker) async fn depose_owners(
+    metadata: &Metadata,
+    namespace: &NamespaceName,
+) -> Result<(), MetadataError> {
+    let prefix = format!("{OWNERSHIP_PREFIX}{namespace}/");
+    let mut pages = Pages::new(metadata, &prefix);
+    while let Some(page) = pages.next().await? {
+        for (key, found) in page {
+            let record = OwnershipRecord::decode(&found.value).map_err(MetadataError::Refused)?;
+            if record.owner.is_none() {
+                continue;
+            }
+            let released = OwnershipRecord::new(None, record.epoch).encode();
+            match metadata.put(&key, released, Expect::Version(found.version), None).await {
+                // After a conflict, that owner has gone as well.
+                Ok(_) | Err(MetadataError::VersionMismatch { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+    }
+    Ok(())
+}
+
 /// Returns whether metadata still names an owner of the bundle with this epoch. Without a record,
 /// brokers do not share bundles.
 pub(in crate::broker) async fn is_owned_still(
@@ -184,56 +212,17 @@ pub(in crate::broker) async fn is_owned_still(
     bundle: &Bundle,
     epoch: u64,
 ) -> Result<bool, BrokerError> {
-    let Some(found) = metadata.get(&OwnershipRecord::key(bundle)).await? else { return Ok(true) };
-    let record = OwnershipRecord::decode(&found.value).map_err(BrokerError::Metadata)?;
+    let Some(record) = OwnershipRecord::load(metadata, bundle).await? else { return Ok(true) };
     Ok(record.owner.is_some() && record.epoch == epoch)
 }
 
-/// Makes versions that know no logs of bundles refuse a namespace. They would take its topics for missing,
-/// and create them again.
-pub(in crate::broker) async fn keep_older_versions_out(
+/// Returns whether a registered broker owns the bundle.
+pub(in crate::broker) async fn has_live_owner(
     metadata: &Metadata,
-    namespace: &NamespaceName,
-) -> Result<(), MetadataError> {
-    let key = BundlesRecord::key(namespace);
-    let Some(found) = metadata.get(&key).await? else { return Ok(()) };
-    let record = BundlesRecord::decode(&found.value).map_err(MetadataError::Refused)?;
-    if record.format == FORMAT_WITH_LOGS {
-        return Ok(());
-    }
-    let value = BundlesRecord { format: FORMAT_WITH_LOGS, ..record }.encode();
-    match metadata.put(&key, value, Expect::Version(found.version), None).await {
-        // The owner of another bundle was faster, or the namespace was deleted.
-        Ok(_) | Err(MetadataError::VersionMismatch { .. }) => Ok(()),
-        Err(error) => Err(error),
-    }
-}
-
-/// The number of bundles in a namespace.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct BundlesRecord {
-    format: u32,
-    pub(super) bundles: u32,
-}
-
-impl BundlesRecord {
-    pub(super) const fn new(bundles: u32) -> Self {
-        Self { format: FORMAT, bundles }
-    }
-
-    pub(super) fn key(namespace: &NamespaceName) -> String {
-        format!("{BUNDLES_PREFIX}{namespace}")
-    }
-
-    pub(super) fn encode(self) -> Bytes {
-        Bytes::from(serde_json::to_vec(&self).unwrap_or_default())
-    }
-
-    pub(super) fn decode(bytes: &[u8]) -> Result<Self, String> {
-        let record: Self = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
-        if ![FORMAT, FORMAT_WITH_LOGS].contains(&record.format) || record.bundles == 0 {
-            return Err("not a record of a namespace's bundles".to_owned());
-        }
-        Ok(record)
+    bundle: &Bundle,
+) -> Result<bool, MetadataError> {
+    match OwnershipRecord::load(metadata, bundle).await?.and_then(|record| record.owner) {
+        Some(owner) => Ok(metadata.get(&owner.key()).await?.is_some()),
+        None => Ok(false),
     }
 }

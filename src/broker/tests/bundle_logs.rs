@@ -14,12 +14,12 @@ use crate::ledger::testing::in_one_thread;
 
 const RECORD: &str = "/topics/persistent://public/default/t";
 
-fn name() -> TopicName {
+pub(super) fn name() -> TopicName {
     TopicName::parse("t").unwrap()
 }
 
 /// Returns another broker, at level 7.
-fn raised(cluster: &mut Cluster) -> Cluster {
+pub(super) fn raised(cluster: &mut Cluster) -> Cluster {
     cluster.change(|config| {
         config.formats = Formats::writing(FormatLevel::Seven);
         (config.sharing.segment_weight, config.sharing.virtual_entries_max) = (2000, 4);
@@ -28,7 +28,7 @@ fn raised(cluster: &mut Cluster) -> Cluster {
     cluster.another()
 }
 
-async fn subscribed(cluster: &Cluster) -> Topic {
+pub(super) async fn subscribed(cluster: &Cluster) -> Topic {
     let topic = cluster.topic("t").await;
     topic.create_subscription("s", InitialPosition::Earliest, Vec::new()).await.unwrap();
     topic
@@ -40,14 +40,14 @@ async fn taken(cluster: &Cluster) -> Topic {
     cluster.topic("t").await
 }
 
-async fn store(topic: &Topic, numbers: Range<u64>) -> Vec<Position> {
+pub(super) async fn store(topic: &Topic, numbers: Range<u64>) -> Vec<Position> {
     let (producer, sink) = producer(topic).await;
     producer.publish(publish(numbers.clone()));
     let outcomes = sink.outcomes(numbers.count()).await;
     outcomes.into_iter().map(|(_, result)| result.unwrap()).collect()
 }
 
-async fn expect_backlog(topic: &Topic, numbers: Range<u64>) {
+pub(super) async fn expect_backlog(topic: &Topic, numbers: Range<u64>) {
     let (_consumer, sink) = consumer(topic, options("s", SubscriptionType::Shared), 100).await;
     let expected: Vec<u64> = numbers.collect();
     assert_eq!(sink.numbers(expected.len()).await, expected);

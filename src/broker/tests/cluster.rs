@@ -68,6 +68,11 @@ impl Cluster {
         self.metadata.disturb(1);
     }
 
+    /// Writes a metadata record just before the next conditional change of it.
+    pub(super) fn intrude(&self, key: String, value: String) {
+        self.metadata.intrude(key, value.into());
+    }
+
     /// Returns whether a metadata record exists.
     pub(super) async fn has(&self, key: &str) -> bool {
         self.metadata.get(key).await.expect("metadata in memory").is_some()

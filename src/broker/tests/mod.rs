@@ -1,6 +1,7 @@
 //! Tests of a broker over in-memory ledgers and metadata, used the way a front end uses it.
 
 mod cluster;
+mod reshaping;
 mod sinks;
 
 mod access;

@@ -105,6 +105,8 @@ pub(super) struct Namespaces;
 impl Noun for Namespaces {
     fn verbs() -> Vec<Verb> {
         const BUNDLES: Argument = optional("bundles", 'b', Kind::Number, "Number of bundles");
+        const BUNDLE: Argument =
+            option("bundle", 'b', Kind::Text, "Its range, such as 0x00000000_0x40000000");
         const ROLES: Argument =
             option("roles", 'r', Kind::Text, "Names of roles, separated by commas");
         const DISABLE: Argument = place("disable", Kind::Flag, "Stop requiring it");
@@ -165,6 +167,22 @@ impl Noun for Namespaces {
                 &[NAMESPACE],
                 get.clone(),
                 "namespaces/{namespace}/bundles",
+                Body::None,
+            ),
+            (
+                "split-bundle",
+                "Split a bundle into halves",
+                &[NAMESPACE, BUNDLE],
+                put.clone(),
+                "namespaces/{namespace}/{bundle}/split",
+                Body::None,
+            ),
+            (
+                "merge-bundle",
+                "Join a bundle and the next one",
+                &[NAMESPACE, BUNDLE],
+                put.clone(),
+                "namespaces/{namespace}/{bundle}/merge",
                 Body::None,
             ),
             (

@@ -5,6 +5,7 @@
 mod access;
 mod backlog_quota;
 mod bookies;
+mod bundles;
 mod cluster;
 mod connection;
 mod console;

@@ -1,4 +1,4 @@
-//! Namespaces: create, list, delete, unload.
+//! Namespaces: create, list, delete.
 
 use std::sync::Arc;
 
@@ -6,21 +6,19 @@ use axum::Json;
 use axum::extract::State;
 use bytes::Bytes;
 use http::{Method, StatusCode};
-use serde::Serialize;
 use serde_json::Value;
 
 use super::partitioned::{Forwarded, encoded, on_topics};
-use super::paths::{BundlePath, NamespacePath, NamespaceSubscriptionPath, Query, TenantPath};
+use super::paths::{NamespacePath, NamespaceSubscriptionPath, Query, TenantPath};
 use super::refusal::Refusal;
 use super::table::{DELETE, GET, POST, PUT, Table};
 use super::{
-    AdminState, backlog_quota, partitions, peer, permissions, policies, policy_sources,
+    AdminState, backlog_quota, bundles, partitions, permissions, policies, policy_sources,
     subscriptions, topics,
 };
 use crate::access::Right;
-use crate::broker::ownership::boundaries;
 use crate::broker::ownership::bundle::BUNDLES_OF_NAMESPACE_MAX;
-use crate::broker::{Bundle, PolicyLevel, SkipTo};
+use crate::broker::{PolicyLevel, SkipTo};
 use crate::domain::{Domain, NamespaceName, TopicName};
 
 pub(super) fn routes() -> Table {
@@ -37,11 +35,6 @@ pub(super) fn routes() -> Table {
         .add(GET, &below("topics"), "Lists the topics, partitions included", topics_of)
         .needs(Right::Use)
         .query("mode", "PERSISTENT, NON_PERSISTENT or ALL")
-        .add(GET, &below("bundles"), "Returns the division into bundles", bundles)
-        .needs(Right::Use)
-        .add(PUT, &below("unload"), "Closes all topics and releases their bundles", unload)
-        .add(PUT, &below("{bundle}/unload"), "Releases one bundle", unload_bundle)
-        .refuse(&[PUT], &below("{bundle}/split"), "the number of bundles is fixed at creation")
         .add(POST, &below("clearBacklog"), "Acknowledges all messages of all topics", clear)
         .add(
             POST,
@@ -58,6 +51,7 @@ pub(super) fn routes() -> Table {
         )
         .needs(Right::Consume)
         .refuse_below(&[GET, POST, DELETE], BASE, LATER_POLICIES, later)
+        .merge(bundles::routes())
         .merge(permissions::namespace_routes())
         .merge(policies::namespace_routes())
         .merge(policy_sources::namespace_routes())
@@ -66,23 +60,6 @@ pub(super) fn routes() -> Table {
 
 /// Policies of namespaces that are refused.
 const LATER_POLICIES: &[&str] = &["replicatorDispatchRate", "replication", "offloadPolicies"];
-
-/// The division of a namespace into bundles.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct BundlesAnswer {
-    boundaries: Vec<String>,
-    num_bundles: u32,
-}
-
-async fn bundles_answer(
-    state: &AdminState,
-    name: &NamespaceName,
-) -> Result<BundlesAnswer, Refusal> {
-    let count = state.broker()?.bundles(name).await?.len() as u32;
-    let boundaries = boundaries(count).iter().map(|bound| format!("0x{bound:08x}")).collect();
-    Ok(BundlesAnswer { boundaries, num_bundles: count })
-}
 
 /// Returns the namespaces of a tenant.
 async fn list(
@@ -101,7 +78,7 @@ async fn get(
     NamespacePath(name): NamespacePath,
 ) -> Result<Json<Value>, Refusal> {
     let own = state.broker()?.policies(&PolicyLevel::Namespace(name.clone())).await?;
-    let bundles = serde_json::to_value(bundles_answer(&state, &name).await?).unwrap_or_default();
+    let bundles = serde_json::to_value(bundles::answer(&state, &name).await?).unwrap_or_default();
     Ok(Json(policies::to_pulsar(&own, &state.config.cluster, bundles)))
 }
 
@@ -138,48 +115,6 @@ async fn remove(
     }
     broker.delete_namespace(&name).await?;
     Ok(StatusCode::NO_CONTENT)
-}
-
-/// Returns the bundles of a namespace.
-async fn bundles(
-    State(state): State<Arc<AdminState>>,
-    NamespacePath(name): NamespacePath,
-) -> Result<Json<BundlesAnswer>, Refusal> {
-    Ok(Json(bundles_answer(&state, &name).await?))
-}
-
-/// Unloads every bundle of a namespace on all brokers: topics are closed and clients repeat their
-/// lookup.
-async fn unload(
-    State(state): State<Arc<AdminState>>,
-    NamespacePath(name): NamespacePath,
-) -> Result<StatusCode, Refusal> {
-    for bundle in state.broker()?.bundles(&name).await? {
-        give_up(&state, &bundle).await?;
-    }
-    Ok(StatusCode::NO_CONTENT)
-}
-
-/// Unloads one bundle, given by its range.
-async fn unload_bundle(
-    State(state): State<Arc<AdminState>>,
-    BundlePath { namespace, range }: BundlePath,
-) -> Result<StatusCode, Refusal> {
-    let bundles = state.broker()?.bundles(&namespace).await?;
-    let bundle = bundles.iter().find(|bundle| bundle.range() == range);
-    let missing = || Refusal::missing(format!("{namespace} has no bundle {range}"));
-    give_up(&state, bundle.ok_or_else(missing)?).await?;
-    Ok(StatusCode::NO_CONTENT)
-}
-
-async fn give_up(state: &AdminState, bundle: &Bundle) -> Result<(), Refusal> {
-    let Some(owner) = state.broker()?.other_owner(bundle).await? else {
-        return Ok(state.broker()?.release(bundle).await?);
-    };
-    let (tenant, namespace) =
-        (encoded(&bundle.namespace.tenant), encoded(&bundle.namespace.namespace));
-    let path = format!("/admin/v2/namespaces/{tenant}/{namespace}/{}/unload", bundle.range());
-    peer::ask(state, Method::PUT, &owner.http, &path, Bytes::new()).await.map(drop)
 }
 
 /// Returns the topics that keep messages.
@@ -243,7 +178,7 @@ async fn topics_of(
     NamespacePath(name): NamespacePath,
     query: Query,
 ) -> Result<Json<Vec<String>>, Refusal> {
-    state.broker()?.bundles(&name).await?;
+    state.broker()?.require_namespace(&name).await?;
     let domain = match query.value("mode").unwrap_or("PERSISTENT") {
         "PERSISTENT" => Some(Domain::Persistent),
         "NON_PERSISTENT" => Some(Domain::NonPersistent),

@@ -94,10 +94,13 @@ impl Query {
 
     /// Returns the raw value of `name`.
     pub(crate) fn value(&self, name: &str) -> Option<&str> {
-        self.0
-            .split('&')
-            .filter_map(|pair| pair.split_once('='))
-            .find_map(|(key, value)| (key == name).then_some(value))
+        self.values(name).next()
+    }
+
+    /// Returns the raw values of a parameter that may be repeated.
+    pub(crate) fn values<'a>(&'a self, name: &str) -> impl Iterator<Item = &'a str> {
+        let pairs = self.0.split('&').filter_map(|pair| pair.split_once('='));
+        pairs.filter_map(move |(key, value)| (key == name).then_some(value))
     }
 
     /// Returns the value of `name`, which must be a number if it is present.

@@ -13,7 +13,7 @@ use super::routes::Server;
 use crate::access::{
     AccessConfig, Gate, Permissions, Right, SigningKey, SubscriptionAuthMode, TokenClaims,
 };
-use crate::broker::{Policies, PolicyLevel, Tenant};
+use crate::broker::{BrokerConfig, Policies, PolicyLevel, Tenant};
 use crate::domain::NamespaceName;
 use crate::frontend::admin::routes;
 use crate::runtime::{Shutdown, real};
@@ -39,7 +39,7 @@ async fn server(test: &str) -> Server {
     };
     let gate = Gate::start(&real::runtime(), config, Shutdown::new().signal()).await.unwrap();
     std::fs::remove_file(key).unwrap();
-    let server = Server::with_gate(gate, |state| {
+    let server = Server::with(BrokerConfig { gate, ..BrokerConfig::default() }, |state| {
         routes::table().without_handlers().router(&state).with_state(Arc::clone(&state))
     });
     for (tenant, admin) in [("t", "admin"), ("other", "other admin")] {

@@ -9,13 +9,13 @@ use http_body_util::BodyExt;
 use serde_json::{Value, json};
 use tower::ServiceExt;
 
-use crate::access::Gate;
 use crate::broker::{Broker, BrokerConfig, LoadFigures};
+use crate::domain::{FormatLevel, Formats};
 use crate::frontend::admin::{
     AdminConfig, AdminState, AdvertisedAddresses, Health, openapi, routes,
 };
 use crate::ledger::testing::{FakeBookies, FakeMetadata};
-use crate::ledger::{LedgerClient, LedgerConfig, Quorum};
+use crate::ledger::{LedgerClient, LedgerConfig};
 use crate::metadata::{Expect, Metadata};
 use crate::runtime::real;
 
@@ -41,20 +41,19 @@ pub(in crate::frontend::admin) struct Server {
 
 impl Server {
     pub(in crate::frontend::admin) fn new() -> Self {
-        Self::with_gate(Arc::default(), routes::router)
+        Self::with(BrokerConfig::default(), routes::router)
     }
 
-    /// Returns a server with access control, and the router that `make` returns.
-    pub(super) fn with_gate(
-        gate: Arc<Gate>,
+    /// Returns a server with these settings, and the router that `make` returns.
+    pub(super) fn with(
+        config: BrokerConfig,
         make: impl FnOnce(Arc<AdminState>) -> axum::Router,
     ) -> Self {
         let runtime = real::runtime();
         let metadata: Metadata = Arc::new(FakeMetadata::default());
         let (pool, limits) = (Arc::new(FakeBookies::new(1)), LedgerConfig::default());
         let ledgers = LedgerClient::new(runtime.clone(), Arc::clone(&metadata), pool, limits);
-        let quorum = Quorum::new(1, 1, 1).unwrap();
-        let config = BrokerConfig { gate: Arc::clone(&gate), ..BrokerConfig::with_quorum(quorum) };
+        let gate = Arc::clone(&config.gate);
         let broker = Broker::new(runtime.clone(), Arc::clone(&metadata), ledgers, config);
         broker.own_everything();
         let config = AdminConfig { gate, ..AdminConfig::new("127.0.0.1:0", "standalone") };
@@ -224,6 +223,38 @@ async fn the_bundles_of_a_broker_are_listed() {
         json!({ "broker_assignment": "shared", "is_controlled": false, "is_active": true });
     assert_eq!(owned, json!({ "t/own/0x00000000_0xffffffff": status }));
     server.expect(404, "GET", "/brokers/standalone/there:8080/ownedNamespaces", "").await;
+}
+
+#[tokio::test]
+async fn bundles_are_split_and_merged_from_level_7_on() {
+    let path = |rest: &str| format!("/namespaces/public/default/{rest}");
+    let first = path("0x00000000_0x40000000/split");
+    let refusal = Server::new().expect(405, "PUT", &first, "").await;
+    assert!(refusal["reason"].as_str().is_some_and(|reason| reason.contains("level 7")));
+    let formats = Formats::writing(FormatLevel::Seven);
+    let server = Server::with(BrokerConfig { formats, ..BrokerConfig::default() }, routes::router);
+    let at = "splitAlgorithmName=specified_positions_divide&splitBoundaries";
+    for (status, rest) in [
+        (404, "0x00000000_0x30000000/split".to_owned()),
+        (
+            501,
+            "0x00000000_0x40000000/split?splitAlgorithmName=topic_count_equally_divide".to_owned(),
+        ),
+        (412, "0x00000000_0x40000000/split?splitBoundaries=5".to_owned()),
+        (412, format!("0x00000000_0x40000000/split?{at}=0")),
+        (412, format!("0x00000000_0x40000000/split?{at}=x")),
+        (412, "0xc0000000_0xffffffff/merge".to_owned()),
+        (204, format!("0x00000000_0x40000000/split?{at}=32&splitBoundaries=16")),
+        (204, "0x40000000_0x80000000/split?unload=false".to_owned()),
+        (503, "0x40000000_0x60000000/merge".to_owned()),
+        (204, "0x80000000_0xc0000000/merge".to_owned()),
+    ] {
+        server.expect(status, "PUT", &path(&rest), "").await;
+    }
+    let bounds = [0, 16, 32, 0x4000_0000, 0x6000_0000, 0x8000_0000, u32::MAX];
+    let boundaries = bounds.map(|bound| format!("0x{bound:08x}"));
+    let bundles = server.expect(200, "GET", &path("bundles"), "").await;
+    assert_eq!(bundles, json!({ "boundaries": boundaries, "numBundles": 6 }));
 }
 
 #[tokio::test]

@@ -136,7 +136,7 @@ pub(super) async fn admit(connection: &Arc<Connection>, command: &Command) -> bo
     // two it is.
     if let Some(namespace) = needs.first().and_then(|(_, object)| object.namespace())
         && let Err(error @ BrokerError::NamespaceNotFound(_)) =
-            connection.broker.bundles(namespace).await
+            connection.broker.require_namespace(namespace).await
     {
         refusal = (error_map::of_broker(&error), error.to_string());
     }
