@@ -3,13 +3,15 @@
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
-use seawall::broker::{Broker, SharingConfig};
-use seawall::domain::{FormatLevel, Formats, NamespaceName};
+use seawall::broker::{Broker, Reshape, SharingConfig};
+use seawall::client::{OutgoingMessage, ProducerOptions};
+use seawall::domain::{FormatLevel, Formats, NamespaceName, TopicName};
 use seawall::simulator::checkers::quiet_topics_keep_all;
+use seawall::simulator::history::{MessageNumber, encode_body};
 use seawall::simulator::plan::{Plan, Topology};
-use seawall::simulator::workloads::read_quiet_topic;
+use seawall::simulator::workloads::{WorkloadClient, read_quiet_topic};
 
-use crate::support::{Stage, scenario_with};
+use crate::support::{Stage, TOPIC, scenario_with};
 
 fn sharing(plan: &mut Plan) {
     plan.formats = Formats::writing(FormatLevel::Seven);
@@ -57,5 +59,79 @@ fn many_topics_sleep_and_outlive_their_brokers() {
         let metadata = stage.cluster.nodes[0].serving().unwrap().metadata();
         let keys = stage.client(async move { metadata.list("/", None, 1000).await }).await;
         assert!(keys.unwrap().len() < 250);
+    });
+}
+
+async fn bundle_count(stage: &mut Stage) -> usize {
+    let broker = brokers(stage).remove(0);
+    let listing = async move { broker.bundles(&NamespaceName::public_default()).await };
+    stage.client(listing).await.unwrap().len()
+}
+
+/// P1 while the bundles follow the number of topics.
+#[test]
+fn bundles_are_split_as_topics_come_and_merged_as_they_go() {
+    let small = |plan: &mut Plan| {
+        sharing(plan);
+        let sharing = plan.sharing.as_mut().unwrap();
+        (sharing.bundle_topics_max, sharing.light_rounds) = (8, 2);
+    };
+    scenario_with(Topology::Cluster, small, |mut stage| async move {
+        use_all(&mut stage, 80).await;
+        stage.pass(Duration::from_secs(45)).await;
+        assert!(bundle_count(&mut stage).await >= 10);
+        use_all(&mut stage, 80).await;
+        let finding = quiet_topics_keep_all(&stage.history.lock());
+        assert_eq!((finding.violations, finding.compared), (Vec::new(), 160));
+        let names: Vec<_> = stage.history.lock().quiet_topics.keys().cloned().collect();
+        for name in names {
+            let (name, brokers) = (TopicName::parse(&name).unwrap(), brokers(&stage));
+            let deleting = async move {
+                brokers[0].delete_topic(&name, true).await.is_ok()
+                    || brokers[1].delete_topic(&name, true).await.is_ok()
+            };
+            stage.client(deleting).await;
+        }
+        stage.pass(Duration::from_secs(100)).await;
+        assert_eq!(bundle_count(&mut stage).await, 4);
+    });
+}
+
+/// P6: a producer only waits for a moment, and no message is lost or stored twice.
+#[test]
+fn a_split_and_a_merge_delay_a_producer_briefly() {
+    scenario_with(Topology::Cluster, sharing, |mut stage| async move {
+        stage.keep_everything().await;
+        use_all(&mut stage, 40).await;
+        let context = stage.context();
+        let publishing = stage.begin(async move {
+            let client = WorkloadClient::connect(&context).await.unwrap().into_inner();
+            let producer = client.producer(TOPIC, ProducerOptions::default()).await.unwrap();
+            let (clock, mut longest) = (&context.runtime.clock, Duration::ZERO);
+            for number in 0..500 {
+                let (began, body) = (clock.now(), encode_body(MessageNumber(number), 100));
+                producer.send(OutgoingMessage::new(body)).await.unwrap().await.unwrap();
+                longest = longest.max(clock.now().since(began));
+                clock.sleep(Duration::from_millis(40)).await;
+            }
+            longest
+        });
+        let (broker, name) = (brokers(&stage).remove(0), TopicName::parse(TOPIC).unwrap());
+        let clock = stage.client_runtime().clock;
+        let reshaping = async move {
+            clock.sleep(Duration::from_secs(1)).await;
+            let bundle = broker.bundle_of(&name).await.unwrap();
+            let (lower, at) = (bundle.bounds().0, vec![bundle.middle()]);
+            broker.reshape(&Reshape::Split { bundle, at, is_automatic: false }).await.unwrap();
+            clock.sleep(Duration::from_secs(14)).await;
+            let bundles = broker.bundles(name.namespace()).await.unwrap();
+            let half = bundles.into_iter().find(|half| half.bounds().0 == lower).unwrap();
+            broker.reshape(&Reshape::Merge(half)).await.unwrap();
+        };
+        stage.client(reshaping).await;
+        let longest = stage.client(publishing).await.unwrap();
+        assert!(longest < Duration::from_millis(500), "a publish took {longest:?}");
+        let stored = stage.read_all().await.into_iter().map(|(number, _)| number.0);
+        assert!(stored.eq(0..500));
     });
 }

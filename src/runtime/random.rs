@@ -68,6 +68,11 @@ impl Random {
         ((u128::from(self.next()) * u128::from(bound)) >> 64) as u64
     }
 
+    /// Returns one of the items, if there are any.
+    pub fn pick<'a, T>(&self, items: &'a [T]) -> Option<&'a T> {
+        items.get(self.below(items.len() as u64) as usize)
+    }
+
     /// Returns `true` with the given probability, 0.0 to 1.0.
     pub fn chance(&self, probability: f64) -> bool {
         // 53 bits are exact in an f64.

@@ -34,7 +34,7 @@ listed_enum! {
         Clock,
         /// A process crashes and its index is lost.
         IndexLoss,
-        /// Topics are unloaded, bundles released, brokers stopped in order.
+        /// Topics are unloaded, bundles released, split or merged, brokers stopped in order.
         MoveTopics,
         /// A bookie's disk is emptied. Its process restarts soon, possibly while its old registration
         /// is still valid.

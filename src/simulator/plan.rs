@@ -14,7 +14,7 @@ use super::profile::Profile;
 use super::run_spec::{RunSpec, Versions, Workload};
 use super::shape::Shape;
 pub use super::shape::Topology;
-use super::sharing::draw_sharing;
+use super::sharing::{draw_sharing, reshapes_by_load};
 use super::steps::Steps;
 use crate::broker::SharingConfig;
 use crate::domain::{FormatLevel, Formats};
@@ -216,13 +216,14 @@ impl Plan {
         self.encrypts && self.http2
     }
 
-    /// Returns whether nothing disturbs the nodes: no fault, no operator and no lack of room.
+    /// Returns whether nothing disturbs the nodes: no fault, no operator, no split and no lack of room.
     pub fn is_calm(&self) -> bool {
         let disturbs = |one: &Workload| matches!(one, Workload::Ledgers | Workload::Maintenance);
         self.faults.is_empty()
             && self.versions.are_newest()
             && !self.is_tight
             && self.topic_pending_max > PENDING_FEW
+            && !self.sharing.as_ref().is_some_and(reshapes_by_load)
             && !self.workloads.iter().any(disturbs)
     }
 

@@ -4,11 +4,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::ready;
+use futures_util::future::{Ready, ready};
 
 use super::checkers::{
-    COMPACTED_LEDGERS, ClusterState, Finding, NOTHING_LEFT_BEHIND, REPLICAS_AGREE, REPLICATION,
-    TABLES_ARE_STORED, TEARDOWN, VIEWS_AGREE, holder, served_chain,
+    BUNDLE_LOGS, COMPACTED_LEDGERS, ClusterState, Finding, NOTHING_LEFT_BEHIND, REPLICAS_AGREE,
+    REPLICATION, StateChecker, TEARDOWN, VIEWS_AGREE, holder, served_chain,
 };
 use super::clients::{Clients, Machine, Outcome, SETUP_LIMIT, Stage, TICK};
 use super::cluster::Cluster;
@@ -53,7 +53,22 @@ impl SimStage {
         let metadata = nodes.first()?.metadata();
         let bookies = nodes.iter().filter_map(|node| node.bookie().map(holder)).collect();
         let (history, runtime) = (self.history.clone(), self.consumer_machine.runtime());
-        Some(ClusterState { metadata, bookies, may_rot: None, nodes: Vec::new(), history, runtime })
+        let mut metadata_addresses = self.cluster.metadata_addresses();
+        metadata_addresses.retain(|_| nodes.iter().any(|node| node.rpc_address().is_some()));
+        let (may_rot, nodes) = (None, Vec::new());
+        Some(ClusterState {
+            metadata,
+            metadata_addresses,
+            bookies,
+            may_rot,
+            nodes,
+            history,
+            runtime,
+        })
+    }
+
+    fn state_with_nodes(&self) -> Option<Ready<Result<ClusterState, String>>> {
+        Some(ready(Ok(ClusterState { nodes: self.serving(), ..self.cluster_state()? })))
     }
 
     /// Records the errors of the brokers' wall clocks. They peak just before or after a fault changes them.
@@ -279,16 +294,12 @@ impl Run {
             let finding = self.check_replicas().await;
             outcome.findings.push(finding);
         }
-        let read = |stage: &SimStage| {
-            let state = stage.cluster_state()?;
-            Some(ready(Ok(ClusterState { nodes: stage.serving(), ..state })))
-        };
+        let read = SimStage::state_with_nodes;
         if self.clients.plan.sharing.is_some() && outcome.recovered_after.is_some() {
             self.clients.check_quiet_topics(outcome).await;
-            let finding = self.clients.check_state(&TABLES_ARE_STORED, read).await;
-            // With mixed versions there may be no log.
-            let is_news = finding.compared > 0 || !finding.violations.is_empty();
-            outcome.findings.extend(is_news.then_some(finding));
+            for checker in BUNDLE_LOGS {
+                self.check_if_applicable(checker, outcome).await;
+            }
         }
         if !self.clients.history.lock().tables.writes.is_empty() {
             let finding = self.clients.check_state(&COMPACTED_LEDGERS, read).await;
@@ -305,10 +316,17 @@ impl Run {
             let plan = Arc::clone(&self.clients.plan);
             let views = [&VIEWS_AGREE].into_iter().filter(|_| !plan.trims);
             for checker in views.chain(TEARDOWN.iter().filter(|_| plan.has_teardown)) {
-                outcome.findings.push(self.clients.check_state(checker, read).await);
+                self.check_if_applicable(checker, outcome).await;
             }
         }
         self.clients.judge(outcome);
+    }
+
+    /// Runs a checker whose subject a run may lack, such as a log of a bundle or an open ledger.
+    async fn check_if_applicable(&mut self, checker: &'static StateChecker, outcome: &mut Outcome) {
+        let finding = self.clients.check_state(checker, SimStage::state_with_nodes).await;
+        let is_news = finding.compared > 0 || !finding.violations.is_empty();
+        outcome.findings.extend(is_news.then_some(finding));
     }
 
     /// Compares the properties of subscriptions with those requested, and records their backlogs.

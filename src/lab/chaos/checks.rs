@@ -85,6 +85,7 @@ async fn await_replication(
             }
             Ok(ClusterState {
                 metadata,
+                metadata_addresses: Vec::new(),
                 bookies,
                 may_rot: None,
                 nodes: Vec::new(),

@@ -48,8 +48,11 @@ pub(super) fn calm_runs_are_flawless(history: &History, finding: &mut Finding) {
         count(finding, is_unknown.then(|| format!("record {} gets no answer", append.record)));
     }
     for ack in &history.acks {
-        let times = (ack.asked_at, ack.receipt_at.unwrap_or(ack.asked_at));
-        count(finding, late("an acknowledgement", times, RECEIPT_LIMIT));
+        let flaw = match ack.receipt_at {
+            Some(at) => late("an acknowledgement", (ack.asked_at, at), RECEIPT_LIMIT),
+            None => Some(format!("the acknowledgement of {} gets no receipt", ack.position)),
+        };
+        count(finding, flaw);
     }
     for call in &history.metadata.registers {
         let times = (call.asked_at, call.answered_at);
@@ -87,6 +90,7 @@ mod tests {
         assert_eq!(violations(&history), 0);
         history.acks[0].receipt_at = Some(history.acks[0].asked_at + 200_000_000);
         assert_eq!(violations(&history), 1);
+        history.acks[0].receipt_at = None;
         history.sent("topic", 1, 0);
         assert_eq!(violations(&history), 2);
     }

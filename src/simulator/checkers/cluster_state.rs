@@ -15,6 +15,8 @@ use crate::simulator::history::SharedHistory;
 /// The view of a running cluster that checkers use.
 pub struct ClusterState {
     pub metadata: Metadata,
+    /// The ports at which metadata is served; empty for a standalone node and for real processes.
+    pub metadata_addresses: Vec<String>,
     /// Every bookie of the cluster.
     pub bookies: Vec<Holder>,
     /// The bookie with injected bit rot.

@@ -17,6 +17,7 @@ mod comes_to_rest;
 mod compacted_view;
 mod contiguous;
 mod delays;
+mod effects;
 mod election_safety;
 mod equal_states;
 mod exclusive_access;
@@ -50,6 +51,7 @@ mod replicas;
 mod revisions;
 mod schema_versions;
 mod seeks;
+mod segments;
 mod single_writer;
 mod space_is_freed;
 mod stable_positions;
@@ -58,6 +60,7 @@ mod stored_by_quorum;
 mod stored_once;
 mod stream_trims;
 mod subscription;
+mod tails;
 mod termination;
 mod topic_list;
 mod transaction_ends;
@@ -286,19 +289,34 @@ pub const COMPACTED_LEDGERS: StateChecker = StateChecker {
     },
 };
 
-/// The table of each bundle is what its log has stored. Repeated, because a bundle may be moving.
-pub const TABLES_ARE_STORED: StateChecker = StateChecker {
-    name: "tables_are_stored",
-    promise: "P1",
-    task: "read the logs of bundles",
-    since: "the heal",
-    limit: Duration::from_secs(10),
-    check_limit: Duration::from_secs(120),
-    pause: Duration::from_secs(1),
-    check: |state, finding| {
-        Box::pin(async move { finding.with(bundle_logs::tables_are_stored(&state.nodes).await) })
+/// The checkers of the logs of bundles. Repeated, because a bundle may be moving.
+pub const BUNDLE_LOGS: &[StateChecker] = &[
+    StateChecker {
+        name: "segments_have_one_log",
+        promise: "P8",
+        task: "count the segments of bundles",
+        since: "the heal",
+        limit: Duration::from_secs(120),
+        check_limit: Duration::from_secs(120),
+        pause: Duration::from_secs(1),
+        check: |state, finding| {
+            Box::pin(async move { finding.with(segments::segments_have_one_log(&state).await) })
+        },
     },
-};
+    StateChecker {
+        name: "tables_are_stored",
+        promise: "P1",
+        task: "read the logs of bundles",
+        since: "the heal",
+        limit: Duration::from_secs(10),
+        check_limit: Duration::from_secs(120),
+        pause: Duration::from_secs(1),
+        check: |state, finding| {
+            let stored = bundle_logs::tables_are_stored;
+            Box::pin(async move { finding.with(stored(&state.nodes).await) })
+        },
+    },
+];
 
 /// Brokers have released everything that belonged to disconnected clients. If only one end of a
 /// connection knows that it is closed, the other end gives up after two keep-alive intervals, one
@@ -334,6 +352,18 @@ pub const VIEWS_AGREE: StateChecker = StateChecker {
 
 /// The checkers of a cluster that is no longer needed, in this order. They change it, so they come last.
 pub const TEARDOWN: &[StateChecker] = &[
+    StateChecker {
+        name: "tails_are_readable",
+        promise: "P6",
+        task: "read the ends of open ledgers",
+        since: "all clients disconnected",
+        limit: Duration::from_secs(10),
+        check_limit: Duration::from_secs(120),
+        pause: Duration::from_secs(1),
+        check: |state, finding| {
+            Box::pin(async move { finding.with(tails::tails_are_readable(&state).await) })
+        },
+    },
     StateChecker {
         name: "backup_is_complete",
         promise: "P1",
@@ -371,6 +401,30 @@ pub const TEARDOWN: &[StateChecker] = &[
         pause: Duration::from_secs(2),
         check: |state, finding| {
             Box::pin(async move { finding.with(space_is_freed::space_is_freed(&state).await) })
+        },
+    },
+    StateChecker {
+        name: "deleted_topics_are_gone",
+        promise: "P8",
+        task: "delete the topics",
+        since: "the topics were deleted",
+        limit: Duration::from_secs(10),
+        check_limit: Duration::from_secs(120),
+        pause: Duration::from_secs(1),
+        check: |state, finding| {
+            Box::pin(async move { finding.with(effects::deleted_topics_are_gone(&state).await) })
+        },
+    },
+    StateChecker {
+        name: "metadata_obeys",
+        promise: "P6",
+        task: "give commands to metadata",
+        since: "all clients disconnected",
+        limit: Duration::from_secs(3),
+        check_limit: Duration::from_secs(120),
+        pause: Duration::from_secs(1),
+        check: |state, finding| {
+            Box::pin(async move { finding.with(effects::metadata_obeys(&state).await) })
         },
     },
 ];

@@ -82,7 +82,10 @@ impl Nemesis {
                 }
             }
             FaultKind::Clock => self.clock(machine),
-            FaultKind::MoveTopics => self.move_topics(cluster),
+            FaultKind::MoveTopics => match self.reshapes && self.below(3) > 0 {
+                true => self.reshape(cluster),
+                false => self.move_topics(cluster),
+            },
             FaultKind::MetadataLeader => self.disrupt_leader(cluster),
             FaultKind::MetadataMember => self.replace_member(cluster),
             FaultKind::DiskWiped => {

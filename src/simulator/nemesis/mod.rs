@@ -11,6 +11,7 @@ mod metadata_leader;
 mod move_topics;
 mod planned_crash;
 mod replace_member;
+mod reshape;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -72,6 +73,8 @@ pub struct Nemesis {
     clock: Option<ClockFault>,
     /// True if a full disk has a little space left.
     leaves_space: bool,
+    /// True if bundles can be split and merged.
+    reshapes: bool,
     /// Time of the next strike.
     next: Duration,
     /// Number of strikes so far, including those left out.
@@ -107,6 +110,7 @@ impl Nemesis {
             interval: plan.fault_interval,
             clock: plan.clock,
             leaves_space: plan.is_tight,
+            reshapes: plan.sharing.is_some(),
             next: world.now() + plan.fault_interval,
             number: 0,
             drawn: 0,

@@ -98,7 +98,7 @@ async fn damage(machine: &SimNode, kind: &str, random: &Random) -> Option<String
         }
         return Some(format!("with a flipped bit at {offset} of its journal files"));
     }
-    let (path, length) = files.get(random.below(files.len().max(1) as u64) as usize)?;
+    let (path, length) = random.pick(&files)?;
     if random.chance(0.3) && machine.runtime().disk.remove(path).await.is_ok() {
         return Some(format!("without {}", path.display()));
     }

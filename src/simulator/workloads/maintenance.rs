@@ -41,17 +41,13 @@ pub async fn maintain(context: WorkloadContext) {
     }
 }
 
-fn any<'a, T>(all: &'a [T], random: &Random) -> Option<&'a T> {
-    all.get(random.below(all.len().max(1) as u64) as usize)
-}
-
 async fn drain(
     context: &WorkloadContext,
     metadata: &Metadata,
     random: &Random,
 ) -> Result<(), MetadataError> {
     let bookies = metadata.list(BOOKIES_PREFIX, None, 100).await?;
-    if let Some(bookie) = any(&bookies, random).and_then(|(key, _)| BookieRecord::bookie_of(key)) {
+    if let Some(bookie) = random.pick(&bookies).and_then(|(key, _)| BookieRecord::bookie_of(key)) {
         Drains::new(metadata.clone()).begin(bookie).await?;
         context.runtime.clock.sleep(Duration::from_millis(random.below(DRAIN_MS_MAX))).await;
     }
@@ -69,7 +65,7 @@ async fn cancel_drains(metadata: &Metadata) -> Result<(), MetadataError> {
 async fn move_leadership(context: &WorkloadContext, random: &Random) -> Result<(), MetadataError> {
     let (runtime, config) = (context.runtime.clone(), RemoteMetadataConfig::default());
     let admin = MembershipAdmin::new(runtime, &context.metadata_addresses, config);
-    match any(&admin.members().await?.members, random) {
+    match random.pick(&admin.members().await?.members) {
         Some(member) => admin.transfer_leader(member.id).await,
         None => Ok(()),
     }

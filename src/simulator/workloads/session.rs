@@ -165,7 +165,7 @@ impl WorkloadClient {
     }
 
     /// Returns the client itself, for workloads that choose their own options.
-    pub(super) fn into_inner(self) -> PulsarClient {
+    pub fn into_inner(self) -> PulsarClient {
         self.client
     }
 
