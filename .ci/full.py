@@ -61,6 +61,7 @@ PARTS = [
     ("delayed messages", ".ci/clients/long/run delays", r"ok, (.*)"),
     ("compaction", f"{FAST} .ci/clients/long/run compaction", r"ok, (.*)"),
     ("transactions on three nodes", ".ci/clients/long/run transactions", r"\d+ messages copied .*"),
+    ("a million topics", f"{FAST} .ci/clients/long/run topics", r"\d+ topics in .*"),
     ("Kafka's clients", ".ci/clients/prepare && target/venv/bin/python .ci/clients/kafka_matrix.py long", r"ok, (.*)"),
     ("malformed Kafka requests", ".ci/clients/prepare && target/venv/bin/python .ci/clients/kafka_malformed.py long", r"ok, (.*)"),
     ("tests of franz-go", ".ci/clients/long/run kafka_franz", r"franz-go: ok, (.*)"),
