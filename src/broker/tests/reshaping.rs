@@ -144,7 +144,10 @@ fn an_heir_that_cannot_copy_stays_unsettled() {
 #[test]
 fn an_owner_keeps_a_segment_that_a_sealed_record_names() {
     in_one_thread(|| async {
-        let owner = eager();
+        let former = eager();
+        former.topic("t").await;
+        former.broker.served.stop().await;
+        let owner = former.another();
         let bundle = owner.broker.bundle_of(&name()).await.unwrap();
         let next = owner.broker.metadata.next_number(LEDGER_IDS).await.unwrap() + 1;
         let sealed = format!(r#"{{"format":2,"ledger":{next},"owner":null,"generation":1}}"#);
