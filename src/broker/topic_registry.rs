@@ -26,8 +26,10 @@ const LOADS_MAX: u32 = 32;
 const LOADS_WAITING_MAX: usize = 5_000;
 /// Callers waiting for one topic to load; more get `NotReady`.
 const WAITERS_MAX: usize = 10_000;
-/// Topics closed concurrently when the broker stops.
+/// Topics closed concurrently. Each changes metadata.
 const CLOSES_MAX: usize = 32;
+/// The same in a bundle with a log, where their changes share a sync.
+const LOGGED_CLOSES_MAX: usize = 512;
 /// Time after the last failed attempt to store entries during which a topic counts as unavailable.
 const OUTAGE_REPORTED: Duration = Duration::from_secs(30);
 /// Topics per broker; more get `NotReady`.
@@ -201,6 +203,8 @@ impl TopicRegistry {
 
     /// Closes every topic of a released bundle, including those still being loaded.
     async fn close_topics(&self, bundle: &Bundle) {
+        let has_log = self.lock().logs.get(bundle).and_then(Takeover::log).is_some();
+        let closes_max = if has_log { LOGGED_CLOSES_MAX } else { CLOSES_MAX };
         loop {
             let (mut topics, loads) = {
                 let mut state = self.lock();
@@ -226,7 +230,7 @@ impl TopicRegistry {
             drop(join_all(loads).await);
             // A closed topic waits for all others, so the busiest ones are served the longest.
             topics.sort_by_cached_key(|topic| traffic(topic).volume());
-            for group in topics.chunks(CLOSES_MAX) {
+            for group in topics.chunks(closes_max) {
                 join_all(group.iter().map(Topic::unload)).await;
                 for topic in group {
                     self.forget(topic);

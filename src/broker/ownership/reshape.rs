@@ -53,7 +53,8 @@ impl Ownership {
         changed?.ok_or_else(|| BrokerError::NamespaceNotFound(namespace.clone()))??;
         match reshape {
             Reshape::Split { at, is_automatic, .. } => {
-                tracing::info!(%bundle, at = format!("{at:#x?}"), is_automatic, "bundle split");
+                let at: Vec<_> = at.iter().map(|hash| format!("{hash:#010x}")).collect();
+                tracing::info!(%bundle, at = at.join(","), is_automatic, "bundle split");
             }
             Reshape::Merge(_) => tracing::info!(%bundle, "bundle merged with the next one"),
         }
