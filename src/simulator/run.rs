@@ -7,8 +7,9 @@ use std::time::Duration;
 use futures_util::future::{Ready, ready};
 
 use super::checkers::{
-    BUNDLE_LOGS, COMPACTED_LEDGERS, ClusterState, Finding, NOTHING_LEFT_BEHIND, REPLICAS_AGREE,
-    REPLICATION, StateChecker, TEARDOWN, VIEWS_AGREE, holder, served_chain,
+    BUNDLE_LOGS, COMPACTED_LEDGERS, ClusterState, Finding, METADATA_OBEYS, NOTHING_LEFT_BEHIND,
+    REPLICAS_AGREE, REPLICATION, StateChecker, TAILS_ARE_READABLE, TEARDOWN, VIEWS_AGREE, holder,
+    served_chain,
 };
 use super::clients::{Clients, Machine, Outcome, SETUP_LIMIT, Stage, TICK};
 use super::cluster::Cluster;
@@ -313,10 +314,15 @@ impl Run {
         }
         self.read_chains().await;
         if outcome.recovered_after.is_some() {
-            let plan = Arc::clone(&self.clients.plan);
-            let views = [&VIEWS_AGREE].into_iter().filter(|_| !plan.trims);
-            for checker in views.chain(TEARDOWN.iter().filter(|_| plan.has_teardown)) {
-                self.check_if_applicable(checker, outcome).await;
+            if !self.clients.plan.trims {
+                outcome.findings.push(self.clients.check_state(&VIEWS_AGREE, read).await);
+            }
+            if self.clients.plan.has_teardown {
+                self.check_if_applicable(&TAILS_ARE_READABLE, outcome).await;
+                for checker in TEARDOWN {
+                    outcome.findings.push(self.clients.check_state(checker, read).await);
+                }
+                self.check_if_applicable(&METADATA_OBEYS, outcome).await;
             }
         }
         self.clients.judge(outcome);

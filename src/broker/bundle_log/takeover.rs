@@ -78,7 +78,7 @@ impl Origin {
     /// Returns `None` if the record shows that the lineage, which was read before it, is out of date.
     pub(super) fn of(lineage: &Lineage, record: Option<&LogRecord>) -> Option<Self> {
         let Some(record) = record else { return Some(Self::Sources) };
-        // An earlier generation without heirs is left by a deleted namespace, and its owner may still write.
+        // Without sources, an earlier generation is that of a deleted namespace. Its owner may still write.
         let is_own = record.generation == lineage.generation || lineage.sources.is_empty();
         match record.ledger {
             _ if record.generation > lineage.generation => None,
@@ -132,9 +132,7 @@ async fn take_over(services: Services, bundle: Bundle) -> Outcome {
     let segment = driver.begin_segment().await?;
     let tasks = &log.services.runtime.tasks;
     tasks.spawn("bundle log", driver.run(segment));
-    tasks.spawn(
-        "bundle log garbage",
-        collect_garbage(Arc::clone(&log), !lineage.sources.is_empty()),
-    );
+    let is_heir = !lineage.sources.is_empty();
+    tasks.spawn("bundle log garbage", collect_garbage(Arc::clone(&log), is_heir));
     Ok(Some(log))
 }

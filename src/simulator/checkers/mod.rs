@@ -350,20 +350,36 @@ pub const VIEWS_AGREE: StateChecker = StateChecker {
     },
 };
 
+/// Runs before the teardown, which closes ledgers.
+pub const TAILS_ARE_READABLE: StateChecker = StateChecker {
+    name: "tails_are_readable",
+    promise: "P6",
+    task: "read the ends of open ledgers",
+    since: "all clients disconnected",
+    limit: Duration::from_secs(10),
+    check_limit: Duration::from_secs(120),
+    pause: Duration::from_secs(1),
+    check: |state, finding| {
+        Box::pin(async move { finding.with(tails::tails_are_readable(&state).await) })
+    },
+};
+
+/// Runs after the teardown, because it changes the leader.
+pub const METADATA_OBEYS: StateChecker = StateChecker {
+    name: "metadata_obeys",
+    promise: "P6",
+    task: "give commands to metadata",
+    since: "all clients disconnected",
+    limit: Duration::from_secs(3),
+    check_limit: Duration::from_secs(120),
+    pause: Duration::from_secs(1),
+    check: |state, finding| {
+        Box::pin(async move { finding.with(effects::metadata_obeys(&state).await) })
+    },
+};
+
 /// The checkers of a cluster that is no longer needed, in this order. They change it, so they come last.
 pub const TEARDOWN: &[StateChecker] = &[
-    StateChecker {
-        name: "tails_are_readable",
-        promise: "P6",
-        task: "read the ends of open ledgers",
-        since: "all clients disconnected",
-        limit: Duration::from_secs(10),
-        check_limit: Duration::from_secs(120),
-        pause: Duration::from_secs(1),
-        check: |state, finding| {
-            Box::pin(async move { finding.with(tails::tails_are_readable(&state).await) })
-        },
-    },
     StateChecker {
         name: "backup_is_complete",
         promise: "P1",
@@ -413,18 +429,6 @@ pub const TEARDOWN: &[StateChecker] = &[
         pause: Duration::from_secs(1),
         check: |state, finding| {
             Box::pin(async move { finding.with(effects::deleted_topics_are_gone(&state).await) })
-        },
-    },
-    StateChecker {
-        name: "metadata_obeys",
-        promise: "P6",
-        task: "give commands to metadata",
-        since: "all clients disconnected",
-        limit: Duration::from_secs(3),
-        check_limit: Duration::from_secs(120),
-        pause: Duration::from_secs(1),
-        check: |state, finding| {
-            Box::pin(async move { finding.with(effects::metadata_obeys(&state).await) })
         },
     },
 ];
