@@ -322,7 +322,10 @@ impl Run {
                 for checker in TEARDOWN {
                     outcome.findings.push(self.clients.check_state(checker, read).await);
                 }
-                self.check_if_applicable(&METADATA_OBEYS, outcome).await;
+                // A calm run must have a single leader.
+                if !self.clients.plan.is_calm() {
+                    self.check_if_applicable(&METADATA_OBEYS, outcome).await;
+                }
             }
         }
         self.clients.judge(outcome);

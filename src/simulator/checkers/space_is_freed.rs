@@ -2,6 +2,7 @@
 //! except the last, first in metadata and then on every bookie.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use super::cluster_state::{ClusterState, client_of};
 use super::ledger_rules::deleted_ledger;
@@ -11,6 +12,10 @@ use crate::ledger::LedgerRecord;
 use crate::simulator::history::History;
 use crate::simulator::promises::NodeFact;
 use crate::simulator::promises::bookie::BookieFact;
+
+/// Time for bookies to drop a deleted ledger, and the pause between two looks at them.
+const COLLECTION_LIMIT: Duration = Duration::from_secs(40);
+const PAUSE: Duration = Duration::from_secs(2);
 
 /// Deletes all subscriptions of the topics of producers. Returns the number of ledgers and copies that are
 /// gone, or the first one that is left.
@@ -35,9 +40,17 @@ pub(super) async fn space_is_freed(state: &ClusterState) -> Result<u64, String> 
             }
         }
     }
-    let (dropped, left) = copies_of_deleted_ledgers(&state.history.lock());
-    let is_serving = |bookie: &BookieId| client_of(&state.bookies, *bookie).is_some();
-    match left.iter().find(|(bookie, _)| is_serving(bookie)) {
+    let (mut dropped, mut left) = copies_of_deleted_ledgers(&state.history.lock());
+    left.retain(|(bookie, _)| client_of(&state.bookies, *bookie).is_some());
+    // Waits only for these copies: loading the topics above makes logs of bundles delete further ledgers.
+    let until = state.runtime.clock.now() + COLLECTION_LIMIT;
+    while !left.is_empty() && state.runtime.clock.now() < until {
+        state.runtime.clock.sleep(PAUSE).await;
+        let kept;
+        (dropped, kept) = copies_of_deleted_ledgers(&state.history.lock());
+        left.retain(|copy| kept.contains(copy));
+    }
+    match left.first() {
         Some((bookie, ledger)) => Err(format!("bookie {bookie} keeps deleted ledger {ledger}")),
         None => Ok(compared + dropped),
     }
