@@ -116,14 +116,19 @@ fn a_split_and_a_merge_delay_a_producer_briefly() {
             }
             longest
         });
-        let (broker, name) = (brokers(&stage).remove(0), TopicName::parse(TOPIC).unwrap());
+        let (brokers, name) = (brokers(&stage), TopicName::parse(TOPIC).unwrap());
         let clock = stage.client_runtime().clock;
         let reshaping = async move {
             clock.sleep(Duration::from_secs(1)).await;
-            let bundle = broker.bundle_of(&name).await.unwrap();
-            let (lower, at) = (bundle.bounds().0, vec![bundle.middle()]);
+            let broker = &brokers[0];
+            let source = broker.bundle_of(&name).await.unwrap();
+            let (bundle, lower, at) = (source.clone(), source.bounds().0, vec![source.middle()]);
             broker.reshape(&Reshape::Split { bundle, at, is_automatic: false }).await.unwrap();
-            clock.sleep(Duration::from_secs(14)).await;
+            clock.sleep(Duration::from_secs(1)).await;
+            for broker in &brokers {
+                assert_eq!(broker.other_owner(&source).await, Ok(None), "the source is released");
+            }
+            clock.sleep(Duration::from_secs(13)).await;
             let bundles = broker.bundles(name.namespace()).await.unwrap();
             let half = bundles.into_iter().find(|half| half.bounds().0 == lower).unwrap();
             broker.reshape(&Reshape::Merge(half)).await.unwrap();
