@@ -13,12 +13,21 @@ import pulsar
 
 BINARY = os.environ.get("SEAWALL_BINARY", "target/release/seawall")
 READY_SECONDS = 60
+PORT_PROBES_MAX = 100
+
+ports_given = set()
 
 
 def free_port():
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
+    """Returns a free port, never the same twice: the system offers a port again until something listens on it."""
+    for _ in range(PORT_PROBES_MAX):
+        with socket.socket() as probe:
+            probe.bind(("127.0.0.1", 0))
+            port = probe.getsockname()[1]
+        if port not in ports_given:
+            ports_given.add(port)
+            return port
+    raise AssertionError(f"no new port in {PORT_PROBES_MAX} probes; {len(ports_given)} are given out")
 
 
 def close_client_of_dead(client):
