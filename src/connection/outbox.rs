@@ -43,7 +43,9 @@ pub enum Outgoing {
 impl Outgoing {
     fn length(&self) -> usize {
         match self {
-            Self::Frames(frames, bodies) => parts(frames, bodies).map(<[u8]>::len).sum(),
+            Self::Frames(frames, bodies) => {
+                frames.len() + bodies.iter().map(|(_, body)| body.len()).sum::<usize>()
+            }
             Self::Written(_) | Self::End => 0,
         }
     }

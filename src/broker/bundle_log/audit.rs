@@ -2,19 +2,16 @@
 
 use futures_util::{StreamExt, stream};
 
-use super::format::Tenure;
 use super::garbage::{copy_of, pieces};
 use super::log::BundleLog;
 use super::segment::{READS_MAX, failed, replay};
 use crate::broker::managed_ledger::ManagedLedgerError;
-use crate::domain::{Domain, EntryId, LedgerId, TopicName};
+use crate::domain::{EntryId, LedgerId};
 
 impl BundleLog {
     /// Returns the segments that this log has to delete.
     pub(in crate::broker) fn segments(&self) -> Vec<LedgerId> {
-        let table = self.table.lock();
-        let own = table.segments.iter().filter(|one| one.tenure() != Tenure::Borrowed);
-        own.map(|segment| LedgerId(segment.ledger)).collect()
+        self.table.lock().own_segments().map(|segment| LedgerId(segment.ledger)).collect()
     }
 
     /// Checks that the next owner would find the same table, that every virtual ledger belongs to one
@@ -31,10 +28,7 @@ impl BundleLog {
         if !listed.iter().eq(table.ledgers.keys()) {
             return Err(failed("its virtual ledgers are not those that its topics list"));
         }
-        let is_own = |topic: &str| {
-            let name = TopicName::new(Domain::Persistent, self.bundle.namespace.clone(), topic);
-            name.is_ok_and(|name| self.bundle.holds(&name))
-        };
+        let is_own = |topic: &str| self.bundle.holds_logged(topic) == Ok(true);
         if let Some((topic, _)) = table.rows_from("").find(|(topic, _)| !is_own(topic)) {
             return Err(failed(format!("{topic} belongs to another bundle")));
         }

@@ -12,7 +12,7 @@ use super::table::Table;
 use crate::broker::managed_ledger::ManagedLedgerError;
 use crate::broker::managed_ledger::compare_and_set::{CasError, compare_and_set};
 use crate::broker::ownership::{Bundle, Lineage, has_live_owner};
-use crate::domain::{Domain, LedgerId, TopicName};
+use crate::domain::LedgerId;
 use crate::metadata::Expect;
 use crate::{in_state, reached};
 
@@ -31,20 +31,24 @@ pub(super) async fn inherit(
     for source in &lineage.sources {
         let _state = in_state!("bundle log: inheriting");
         let Some(ledger) = seal(services, source, lineage.generation).await? else { continue };
-        let tenure = match (Lineage::borrows(heir, source), Lineage::lends(heir, source)) {
-            (true, _) => Tenure::Borrowed,
-            (false, true) => Tenure::Lent,
-            (false, false) => Tenure::Own,
-        };
-        let is_own = |topic: &str| {
-            let name = TopicName::new(Domain::Persistent, heir.namespace.clone(), topic);
-            name.map(|name| heir.holds(&name)).map_err(|error| error.to_string())
-        };
         let theirs = recovered_table(&services.ledgers, ledger).await?;
-        table.inherit(theirs, tenure, is_own).map_err(failed)?;
+        let is_own = |topic: &str| heir.holds_logged(topic);
+        table.inherit(theirs, tenure(heir, source), is_own).map_err(failed)?;
         reached!("bundle log: topics were inherited");
     }
     Ok(table)
+}
+
+/// Returns the right of an heir to the segments of a source. They pass to the heir with its first hash.
+fn tenure(heir: &Bundle, source: &Bundle) -> Tenure {
+    let ((lower, upper), (source_lower, source_upper)) = (heir.bounds(), source.bounds());
+    if lower > source_lower {
+        Tenure::Borrowed
+    } else if upper < source_upper {
+        Tenure::Lent
+    } else {
+        Tenure::Own
+    }
 }
 
 /// Ends the log of a source for good. Returns its last segment, if it has had a log.

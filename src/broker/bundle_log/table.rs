@@ -2,6 +2,7 @@
 //! the result of the confirmed changes, in their order. Pure.
 
 use std::borrow::Borrow;
+use std::cell::LazyCell;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -119,7 +120,7 @@ impl Table {
     ) -> Result<(), String> {
         let mut numbers = BTreeMap::new();
         // The source was settled, so it needs none that it has borrowed.
-        for segment in source.segments.iter().filter(|one| one.tenure() != Tenure::Borrowed) {
+        for segment in source.own_segments() {
             let number = self.segments.len() as u32;
             numbers.insert(segment.number, number);
             self.segments.push(ListedSegment { number, tenure: tenure.into(), ..*segment });
@@ -149,9 +150,14 @@ impl Table {
         Ok(())
     }
 
-    /// Returns whether anything needed is in a borrowed segment.
+    /// Returns the segments that are not borrowed.
+    pub(super) fn own_segments(&self) -> impl Iterator<Item = &ListedSegment> {
+        self.segments.iter().filter(|one| one.tenure() != Tenure::Borrowed)
+    }
+
+    /// Returns whether anything needed is in a borrowed segment. Reads the rows only if there is one.
     pub(super) fn borrows(&self) -> bool {
-        let needed = self.needed();
+        let needed = LazyCell::new(|| self.needed());
         let mut borrowed = self.segments.iter().filter(|one| one.tenure() == Tenure::Borrowed);
         borrowed.any(|segment| needed.contains_key(&segment.number))
     }

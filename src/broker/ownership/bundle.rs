@@ -5,7 +5,7 @@
 //! Ranges are `[lower, upper)`, except the last, `[lower, 0xffffffff]`, and are named like
 //! `0x40000000_0x80000000`.
 
-use crate::domain::{NamespaceName, TopicName};
+use crate::domain::{Domain, NamespaceName, TopicName};
 
 /// Bundles per namespace; more are refused.
 pub const BUNDLES_OF_NAMESPACE_MAX: u32 = 128;
@@ -57,11 +57,14 @@ impl Bundle {
 
     /// Returns whether a topic of the namespace is in this bundle.
     pub fn holds(&self, name: &TopicName) -> bool {
-        self.covers(topic_hash(name))
+        let hash = topic_hash(name);
+        self.lower <= hash && (hash < self.upper || self.upper == u32::MAX)
     }
 
-    pub(super) const fn covers(&self, hash: u32) -> bool {
-        self.lower <= hash && (hash < self.upper || self.upper == u32::MAX)
+    /// Returns the same for a topic in a log, which has its name within the namespace.
+    pub(in crate::broker) fn holds_logged(&self, topic: &str) -> Result<bool, String> {
+        let name = TopicName::new(Domain::Persistent, self.namespace.clone(), topic);
+        name.map(|name| self.holds(&name)).map_err(|error| error.to_string())
     }
 
     /// Returns the range in Pulsar's notation, `0x00000000_0x40000000`.
@@ -96,6 +99,10 @@ mod tests {
     #[test]
     fn ranges_are_written_as_pulsar_writes_them() {
         let namespace = NamespaceName::parse("t/n").unwrap();
+        let (lowers, uppers): (Vec<_>, Vec<_>) =
+            Bundle::all(&namespace, 4).iter().map(Bundle::bounds).unzip();
+        assert_eq!(lowers, [0, 0x4000_0000, 0x8000_0000, 0xc000_0000]);
+        assert_eq!(uppers, [0x4000_0000, 0x8000_0000, 0xc000_0000, u32::MAX]);
         let names: Vec<_> = Bundle::all(&namespace, 2).iter().map(ToString::to_string).collect();
         assert_eq!(names, ["t/n/0x00000000_0x80000000", "t/n/0x80000000_0xffffffff"]);
         for bundle in Bundle::all(&namespace, 128) {

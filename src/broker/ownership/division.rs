@@ -46,7 +46,7 @@ struct Part {
 }
 
 /// The place of a bundle in the history of its namespace.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lineage {
     /// Higher than that of its sources. The first bundles of a namespace have the last one of its name.
     pub generation: u64,
@@ -245,19 +245,6 @@ impl Division {
 /// Returns the answer to a request about a bundle that is not part of the division.
 pub(in crate::broker) fn replaced(bundle: &Bundle) -> BrokerError {
     BrokerError::NotReady(format!("there is no bundle {bundle}; it may have been split or merged"))
-}
-
-impl Lineage {
-    /// Returns whether an heir only borrows the segments of its source. They pass to the heir with the
-    /// source's first hash.
-    pub(in crate::broker) const fn borrows(heir: &Bundle, source: &Bundle) -> bool {
-        !heir.covers(source.lower)
-    }
-
-    /// Returns whether other heirs borrow the segments that this one gets from a source.
-    pub(in crate::broker) const fn lends(heir: &Bundle, source: &Bundle) -> bool {
-        heir.lower == source.lower && heir.upper < source.upper
-    }
 }
 
 #[cfg(test)]

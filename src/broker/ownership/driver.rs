@@ -163,10 +163,7 @@ async fn look(metadata: &Metadata, bundle: &Bundle) -> Result<Looked, String> {
     let found = metadata.get(&OwnershipRecord::key(bundle)).await.map_err(text)?;
     let Some(found) = found else { return Ok(Looked { found: None, owner_lives: false }) };
     let record = OwnershipRecord::decode(&found.value)?;
-    let owner_lives = match record.owner {
-        Some(owner) => metadata.get(&owner.key()).await.map_err(text)?.is_some(),
-        None => false,
-    };
+    let owner_lives = record.owner_lives(metadata).await.map_err(text)?;
     Ok(Looked { found: Some((record, found.version)), owner_lives })
 }
 

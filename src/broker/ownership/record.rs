@@ -146,6 +146,12 @@ impl OwnershipRecord {
         found.map(|found| Self::decode(&found.value)).transpose().map_err(MetadataError::Refused)
     }
 
+    /// Returns whether it names an owner that is registered.
+    pub(super) async fn owner_lives(&self, metadata: &Metadata) -> Result<bool, MetadataError> {
+        let Some(owner) = self.owner else { return Ok(false) };
+        Ok(metadata.get(&owner.key()).await?.is_some())
+    }
+
     pub(super) fn bundle_of_key(key: &str) -> Option<Bundle> {
         Bundle::parse(key.strip_prefix(OWNERSHIP_PREFIX)?)
     }
@@ -221,8 +227,8 @@ pub(in crate::broker) async fn has_live_owner(
     metadata: &Metadata,
     bundle: &Bundle,
 ) -> Result<bool, MetadataError> {
-    match OwnershipRecord::load(metadata, bundle).await?.and_then(|record| record.owner) {
-        Some(owner) => Ok(metadata.get(&owner.key()).await?.is_some()),
+    match OwnershipRecord::load(metadata, bundle).await? {
+        Some(record) => record.owner_lives(metadata).await,
         None => Ok(false),
     }
 }

@@ -34,8 +34,8 @@ impl Ownership {
         }
         let (Reshape::Split { bundle, .. } | Reshape::Merge(bundle)) = reshape;
         let namespace = &bundle.namespace;
-        let (sources, mut epoch) =
-            (self.namespaces.read(namespace).await?.0.sources_of(reshape)?, 0);
+        let sources = self.namespaces.read(namespace).await?.0.sources_of(reshape)?;
+        let mut epoch = 0;
         for source in &sources {
             let record = OwnershipRecord::load(&self.metadata, source).await?;
             epoch = record.map_or(epoch, |record| record.epoch.max(epoch));
@@ -151,11 +151,8 @@ impl Ownership {
             }
             Verdict::Busy | Verdict::Light | Verdict::Usual => None,
         };
-        let split = Reshape::Split {
-            bundle: bundle.clone(),
-            at: at.into_iter().collect(),
-            is_automatic: true,
-        };
+        let Some(at) = at else { return Ok(()) };
+        let split = Reshape::Split { bundle: bundle.clone(), at: vec![at], is_automatic: true };
         if known.sources_of(&split).is_err() {
             return Ok(());
         }
