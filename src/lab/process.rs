@@ -34,14 +34,9 @@ const WORLD_STACK_BYTES: usize = 16 * 1024 * 1024;
 /// Length of the end of a dead child's standard error that is reported.
 const STDERR_BYTES_MAX: usize = 3000;
 
-/// Allocator settings for children, unless the environment has its own. A run is a single thread
-/// that grows and ends soon: use one heap that grows in large steps, returns nothing, and caches
-/// many small blocks.
-const ALLOCATOR_TUNING: (&str, &str) = (
-    "GLIBC_TUNABLES",
-    "glibc.malloc.arena_max=1:glibc.malloc.top_pad=67108864:glibc.malloc.trim_threshold=4294967296:\
-     glibc.malloc.mmap_threshold=33554432:glibc.malloc.tcache_count=2000",
-);
+/// The allocator's setting for children, unless the environment has its own. A run ends soon, so no
+/// memory is returned to the system.
+const ALLOCATOR_TUNING: (&str, &str) = ("MIMALLOC_PURGE_DELAY", "-1");
 
 /// Requests the early end of a campaign.
 #[derive(Clone, Default)]

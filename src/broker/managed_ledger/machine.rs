@@ -116,7 +116,6 @@ pub struct Machine {
     limits: MachineLimits,
     state: State,
     queue: VecDeque<Pending>,
-    buffer: EntryBuffer,
     /// Entries at the front of the queue that are sent or refused.
     handled: usize,
     current: Option<Current>,
@@ -137,7 +136,6 @@ impl Machine {
             limits,
             state: State::Idle,
             queue: VecDeque::new(),
-            buffer: EntryBuffer::default(),
             handled: 0,
             current: None,
             outage: None,
@@ -218,7 +216,6 @@ impl Machine {
     }
 
     pub fn shrink(&mut self) {
-        self.buffer = EntryBuffer::default();
         self.queue.shrink_to_fit();
     }
 
@@ -229,6 +226,7 @@ impl Machine {
     /// Accepts or refuses entries. `wall` is the broker time written to their headers.
     pub fn append(&mut self, entries: Vec<NewEntry>, wall: WallTime) {
         let level = self.level;
+        let mut memory = EntryBuffer::default();
         let mut left: usize = entries.iter().map(stored_bytes).sum();
         for mut entry in entries {
             let stored = stored_bytes(&entry);
@@ -242,7 +240,7 @@ impl Machine {
                 self.queue.push_back(Pending::new(entry));
                 continue;
             }
-            let buffer = self.buffer.reserve(stored, left);
+            let buffer = memory.reserve(stored, left);
             left -= stored;
             let header = EntryHeader {
                 is_batch: entry.publish.is_batch,
@@ -262,7 +260,6 @@ impl Machine {
             self.next_index += u64::from(header.message_count);
             self.next_number += 1;
         }
-        self.buffer.end_turn();
     }
 
     /// Returns the reason to refuse an entry, if any. The refusal is answered in order, so that a
