@@ -62,8 +62,8 @@ pub use messages::{
     PublishOutcome, SeekTarget, SkipTo, SubscribeOptions, SubscriptionType, TransactionAck,
 };
 pub use ownership::{
-    BrokerAddresses, BrokerInstance, BrokerRecord, Bundle, Leader, ListenerUrls, LoadFigures,
-    Lookup, Reshape, parse_listeners,
+    BROKERS_PREFIX, BrokerAddresses, BrokerInstance, BrokerRecord, Bundle, Leader, ListenerUrls,
+    LoadFigures, Lookup, Reshape, parse_listeners,
 };
 pub use partitions::PARTITIONS_MAX;
 pub use policies::{BacklogQuota, Policies, PolicyDefaults, PolicyLevel, PolicyStore, Retention};

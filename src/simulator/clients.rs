@@ -33,8 +33,8 @@ pub const SETUP_LIMIT: Duration = Duration::from_secs(120);
 const PUBLISHERS_LIMIT: Duration = Duration::from_secs(20);
 /// Clients that may publish at times only.
 const GUESTS: u32 = 2;
-/// Time after which no broker that runs lets clients use old rules. Without metadata it loses its topics
-/// within 6 s, and it checks open connections every 2 s.
+/// Time after which no registered broker lets clients use old rules. Without metadata it loses its
+/// registration within 6 s, and it checks open connections every 2 s.
 const RULES_LIMIT: Duration = Duration::from_secs(8);
 /// Consumers of the Failover subscription of each topic.
 const FAILOVER_CONSUMERS: usize = 2;
@@ -539,6 +539,7 @@ impl<S: Stage> Clients<S> {
 
     /// Stops every client.
     pub fn stop_all(&mut self) {
+        self.history.lock().stopped_at = Some(self.stage.now().as_nanos() as u64);
         self.stop_publishing.trigger();
         self.stop_consuming.trigger();
         for task in &self.tasks {

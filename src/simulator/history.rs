@@ -220,6 +220,8 @@ pub struct History {
     awaited: Vec<(String, String, Place)>,
     /// True while nothing is published, so that consumers must not help by coming again.
     pub is_quiet: bool,
+    /// Virtual time at which all clients were stopped, nanoseconds.
+    pub stopped_at: Option<u64>,
     /// Length of the prefix of the final log known to be delivered, by topic and subscription.
     found_delivered: BTreeMap<(String, String), usize>,
     next_number: u64,

@@ -260,7 +260,9 @@ impl MemberObserver for Recorder {
 
     fn changed(&self, member: MemberId, index: Index, store: &Store, events: &[WatchEvent]) {
         if !events.is_empty() {
-            self.witness.recorded(index, events);
+            if let Some(now) = self.witness.recorded(index, events) {
+                self.history.lock().guests.metadata_changed(events, now.as_nanos() as u64);
+            }
             self.holds(member, index, StatePart::Events, digest_of_events(events));
         }
         if index.is_multiple_of(STORE_DIGEST_INTERVAL) {

@@ -30,5 +30,5 @@ pub(super) use handle::Ownership;
 pub use handle::{Leader, Lookup};
 pub use listeners::{ListenerUrls, parse_listeners};
 pub use load::LoadFigures;
-pub use record::{BrokerAddresses, BrokerInstance, BrokerRecord};
+pub use record::{BROKERS_PREFIX, BrokerAddresses, BrokerInstance, BrokerRecord};
 pub(super) use record::{depose_owners, has_live_owner, is_owned_still};

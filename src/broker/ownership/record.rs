@@ -17,7 +17,7 @@ use crate::domain::NamespaceName;
 use crate::metadata::{Expect, Metadata, MetadataError, Pages};
 
 /// Key prefix of broker registrations.
-pub(in crate::broker) const BROKERS_PREFIX: &str = "/brokers/";
+pub const BROKERS_PREFIX: &str = "/brokers/";
 /// Key prefix of ownership records.
 pub(super) const OWNERSHIP_PREFIX: &str = "/ownership/";
 
@@ -110,7 +110,7 @@ impl BrokerRecord {
         Bytes::from(serde_json::to_vec(self).unwrap_or_default())
     }
 
-    pub(super) fn decode(bytes: &[u8]) -> Result<Self, String> {
+    pub fn decode(bytes: &[u8]) -> Result<Self, String> {
         let record: Self = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
         if record.format != FORMAT {
             return Err(format!("broker record of format {}", record.format));

@@ -48,7 +48,8 @@ pub(super) fn calm_runs_are_flawless(history: &History, finding: &mut Finding) {
         count(finding, is_unknown.then(|| format!("record {} gets no answer", append.record)));
     }
     for ack in &history.acks {
-        let flaw = match ack.receipt_at {
+        // The end of the run takes the receipts that are on their way.
+        let flaw = match ack.receipt_at.or(history.stopped_at) {
             Some(at) => late("an acknowledgement", (ack.asked_at, at), RECEIPT_LIMIT),
             None => Some(format!("the acknowledgement of {} gets no receipt", ack.position)),
         };
@@ -61,7 +62,8 @@ pub(super) fn calm_runs_are_flawless(history: &History, finding: &mut Finding) {
 }
 
 fn late(request: &str, (asked_at, answered_at): (u64, u64), limit: Duration) -> Option<String> {
-    let (at, took) = (Duration::from_nanos(asked_at), Duration::from_nanos(answered_at - asked_at));
+    let at = Duration::from_nanos(asked_at);
+    let took = Duration::from_nanos(answered_at).saturating_sub(at);
     (took > limit).then(|| format!("{request} at {at:?} takes {took:?}"))
 }
 
@@ -93,5 +95,9 @@ mod tests {
         history.acks[0].receipt_at = None;
         history.sent("topic", 1, 0);
         assert_eq!(violations(&history), 2);
+        for (after, count) in [(200_000_000, 2), (100_000_000, 1)] {
+            history.stopped_at = Some(history.acks[0].asked_at + after);
+            assert_eq!(violations(&history), count);
+        }
     }
 }

@@ -232,11 +232,11 @@ impl NodeWitness {
     }
 
     /// Records changes of metadata. `index` numbers the changes of all members;
-    /// only the first member to make one is recorded.
-    pub fn recorded(&self, index: u64, events: &[WatchEvent]) {
+    /// only the first member to make one is recorded, and gets the time.
+    pub fn recorded(&self, index: u64, events: &[WatchEvent]) -> Option<Duration> {
         let mut written = self.promises.0.lock();
         if index <= written.recorded {
-            return;
+            return None;
         }
         written.recorded = index;
         for event in events {
@@ -249,5 +249,6 @@ impl NodeWitness {
                 written.facts.push((self.node.id(), NodeFact::Changed(event.clone())));
             }
         }
+        Some(self.world.now())
     }
 }

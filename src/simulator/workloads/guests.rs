@@ -136,7 +136,7 @@ async fn visit_once(
             return Err(SessionError::new("the message was refused"));
         }
         let receipt_at = context.stamp();
-        let message = GuestMessage { sent_at, receipt_at, token: index };
+        let message = GuestMessage { broker: producer.broker(), sent_at, receipt_at, token: index };
         context.history.lock().guests.messages.push(message);
         let pause = Duration::from_millis(context.runtime.random.below(SEND_PAUSE_MAX));
         context.runtime.clock.sleep(pause).await;
