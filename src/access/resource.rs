@@ -26,7 +26,7 @@ impl Resource {
     }
 
     /// Returns the namespace that the object is or belongs to.
-    pub const fn namespace(&self) -> Option<&NamespaceName> {
+    pub fn namespace(&self) -> Option<&NamespaceName> {
         match self {
             Self::Cluster | Self::Tenant(_) => None,
             Self::Namespace(name) | Self::Subscriptions(name, _) => Some(name),

@@ -31,6 +31,7 @@ mod service;
 pub mod share;
 mod shrink;
 mod sleepers;
+mod sparse;
 mod stats;
 mod subscription;
 mod tenants;

@@ -10,7 +10,7 @@ use super::config::BrokerConfig;
 use super::error::BrokerError;
 use super::followed_records::FollowedRecords;
 use super::group::GroupCoordinators;
-use super::managed_ledger::{self, BrokerContext, Home, TailCache};
+use super::managed_ledger::{self, BrokerContext, TailCache};
 use super::ownership::{BrokerAddresses, BrokerRecord, Bundle, Lookup, Ownership, Reshape};
 use super::partitions::{PARTITIONS_MAX, Partitions};
 use super::policies::{PolicyLevel, PolicyStore};
@@ -83,7 +83,6 @@ impl Broker {
             compaction: Arc::new(Semaphore::new(1)),
             latencies: Arc::clone(&latencies),
             restored: Arc::default(),
-            home: Home::default(),
         };
         let served = TopicRegistry::new(context);
         let topics = Arc::clone(&served);

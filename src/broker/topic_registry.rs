@@ -47,13 +47,13 @@ enum Slot {
 }
 
 /// The bundle of a loaded topic, with the epoch under which this broker acquired it.
-type Lease = (Bundle, u64);
+type Lease = (Arc<Bundle>, u64);
 
 #[derive(Default)]
 struct State {
     slots: BTreeMap<TopicName, (Lease, Slot)>,
     /// Acquired bundles, with their epochs.
-    acquired: BTreeMap<Bundle, u64>,
+    acquired: BTreeMap<Arc<Bundle>, u64>,
     /// The last attempt to take over the log of each acquired bundle.
     logs: BTreeMap<Bundle, Takeover>,
     loading: usize,
@@ -67,7 +67,7 @@ impl State {
 }
 
 pub(super) struct TopicRegistry {
-    context: BrokerContext,
+    context: Arc<BrokerContext>,
     services: Services,
     state: Mutex<State>,
     loads: Semaphore,
@@ -84,7 +84,7 @@ impl TopicRegistry {
                 config: Arc::clone(&context.config),
                 awake: Arc::default(),
             },
-            context,
+            context: Arc::new(context),
             state: Mutex::default(),
             loads: Semaphore::new(LOADS_MAX as usize),
             start: OnceCell::new(),
@@ -95,7 +95,7 @@ impl TopicRegistry {
         self.state.lock()
     }
 
-    pub(super) const fn context(&self) -> &BrokerContext {
+    pub(super) fn context(&self) -> &BrokerContext {
         &self.context
     }
 
@@ -113,7 +113,7 @@ impl TopicRegistry {
 
     /// Allows topics of the bundle to be loaded.
     pub(super) fn acquire(&self, bundle: &Bundle, epoch: u64) {
-        self.lock().acquired.insert(bundle.clone(), epoch);
+        self.lock().acquired.insert(Arc::new(bundle.clone()), epoch);
     }
 
     /// Stops loading topics of the bundle.
@@ -174,14 +174,16 @@ impl TopicRegistry {
     }
 
     pub(super) fn acquired(&self) -> Vec<Bundle> {
-        self.lock().acquired.keys().cloned().collect()
+        self.lock().acquired.keys().map(|bundle| Bundle::clone(bundle)).collect()
     }
 
     /// Returns the loaded topics of a bundle with their volumes.
     pub(super) fn volumes(&self, bundle: &Bundle) -> Vec<(TopicName, u64)> {
         let state = self.lock();
         let serving = state.slots.iter().filter_map(|(name, ((of, _), slot))| match slot {
-            Slot::Serving(topic) if of == bundle => Some((name.clone(), traffic(topic).volume())),
+            Slot::Serving(topic) if **of == *bundle => {
+                Some((name.clone(), traffic(topic).volume()))
+            }
             Slot::Serving(_) | Slot::Loading(_) => None,
         });
         serving.collect()
@@ -212,7 +214,7 @@ impl TopicRegistry {
                 let mut loads = Vec::new();
                 for ((of, _), slot) in state.slots.values_mut() {
                     match slot {
-                        _ if of != bundle => {}
+                        _ if **of != *bundle => {}
                         Slot::Serving(topic) => topics.push(topic.clone()),
                         Slot::Loading(waiters) => {
                             let (waiter, loaded) = oneshot::channel();
@@ -244,7 +246,7 @@ impl TopicRegistry {
         let mut sums: BTreeMap<Bundle, Traffic> = BTreeMap::new();
         for ((bundle, _), slot) in self.lock().slots.values() {
             if let Slot::Serving(topic) = slot {
-                sums.entry(bundle.clone()).or_default().add(&traffic(topic));
+                sums.entry(Bundle::clone(bundle)).or_default().add(&traffic(topic));
             }
         }
         sums
@@ -329,9 +331,10 @@ impl TopicRegistry {
         if state.stopping {
             return Err(BrokerError::NotReady("the broker is stopping".to_owned()));
         }
-        let Some(epoch) = state.acquired.get(bundle).copied() else {
+        let Some((bundle, epoch)) = state.acquired.get_key_value(bundle) else {
             return Err(BrokerError::NotServed(name.clone()));
         };
+        let lease = (Arc::clone(bundle), *epoch);
         let (served, loading) = (state.slots.len(), state.loading);
         match state.slots.get_mut(name).map(|(_, slot)| slot) {
             Some(Slot::Loading(waiters)) if waiters.len() >= WAITERS_MAX => {
@@ -355,7 +358,6 @@ impl TopicRegistry {
             }
             None => {}
         }
-        let lease = (bundle.clone(), epoch);
         state.slots.insert(name.clone(), (lease.clone(), Slot::Loading(vec![waiter])));
         state.loading += 1;
         drop(state);
@@ -392,12 +394,11 @@ impl TopicRegistry {
             Domain::NonPersistent => Home::Metadata,
             Domain::Persistent => match self.log(bundle).await? {
                 Some(log) => Home::Log(log),
-                None => Home::WithoutLog(Arc::new(bundle.clone())),
+                None => Home::WithoutLog(Arc::clone(bundle)),
             },
         };
-        let context = BrokerContext { home, ..self.context.clone() };
         let owned = Arc::downgrade(self);
-        let loaded = load(&context, name, create, Arc::clone(names), move |ended| {
+        let loaded = load(&self.context, home, name, create, Arc::clone(names), move |ended| {
             if let Some(owned) = owned.upgrade() {
                 owned.forget(ended);
             }

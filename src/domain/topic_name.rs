@@ -1,5 +1,7 @@
 //! Topic names: `persistent://tenant/namespace/topic[-partition-N]`.
 
+use std::sync::Arc;
+
 /// The longest accepted topic name, in bytes of the full form.
 pub const TOPIC_NAME_BYTES_MAX: usize = 1024;
 
@@ -69,9 +71,12 @@ impl TopicNameError {
     }
 }
 
-/// A topic, or one partition of a partitioned topic.
+/// A topic, or one partition of a partitioned topic. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct TopicName {
+pub struct TopicName(Arc<Parts>);
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+struct Parts {
     domain: Domain,
     namespace: NamespaceName,
     local: String,
@@ -91,7 +96,7 @@ impl TopicName {
         if length.iter().sum::<usize>() + separators > TOPIC_NAME_BYTES_MAX {
             return Err(TopicNameError::new(local, "longer than 1024 bytes"));
         }
-        Ok(Self { domain, namespace, local: local.to_owned() })
+        Ok(Self(Arc::new(Parts { domain, namespace, local: local.to_owned() })))
     }
 
     /// Parses the full form and the two short forms `topic` (in `public/default`) and
@@ -126,22 +131,22 @@ impl TopicName {
         Self::new(domain, namespace, local)
     }
 
-    pub const fn domain(&self) -> Domain {
-        self.domain
+    pub fn domain(&self) -> Domain {
+        self.0.domain
     }
 
-    pub const fn namespace(&self) -> &NamespaceName {
-        &self.namespace
+    pub fn namespace(&self) -> &NamespaceName {
+        &self.0.namespace
     }
 
     /// Returns the part after the namespace, including the partition suffix.
     pub fn local(&self) -> &str {
-        &self.local
+        &self.0.local
     }
 
     /// Returns the partition's index if this is the name of a partition.
     pub fn partition(&self) -> Option<u32> {
-        let (base, index) = self.local.rsplit_once(PARTITION_SUFFIX)?;
+        let (base, index) = self.local().rsplit_once(PARTITION_SUFFIX)?;
         if base.is_empty() {
             return None;
         }
@@ -154,8 +159,8 @@ impl TopicName {
     pub fn partitioned(&self) -> Self {
         match self.partition() {
             Some(_) => {
-                let base = self.local.rsplit_once(PARTITION_SUFFIX).map_or("", |(base, _)| base);
-                Self { local: base.to_owned(), ..self.clone() }
+                let base = self.local().rsplit_once(PARTITION_SUFFIX).map_or("", |(base, _)| base);
+                self.with_local(base.to_owned())
             }
             None => self.clone(),
         }
@@ -163,13 +168,17 @@ impl TopicName {
 
     /// Returns the name of partition `index` of this topic.
     pub fn with_partition(&self, index: u32) -> Self {
-        Self { local: format!("{}{PARTITION_SUFFIX}{index}", self.local), ..self.clone() }
+        self.with_local(format!("{}{PARTITION_SUFFIX}{index}", self.local()))
+    }
+
+    fn with_local(&self, local: String) -> Self {
+        Self(Arc::new(Parts { domain: self.domain(), namespace: self.namespace().clone(), local }))
     }
 }
 
 impl std::fmt::Display for TopicName {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(formatter, "{}://{}/{}", self.domain.as_str(), self.namespace, self.local)
+        write!(formatter, "{}://{}/{}", self.domain().as_str(), self.namespace(), self.local())
     }
 }
 

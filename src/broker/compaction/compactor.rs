@@ -13,6 +13,7 @@ use crate::broker::managed_ledger::{
     Cleaned, Compacted, ManagedLedger, ManagedLedgerError, NumberedError, ResultWriter,
 };
 use crate::broker::policies::Policies;
+use crate::broker::sparse::{Sparse, blank};
 use crate::domain::{EntryId, FormatLevel, Instant, WallTime};
 use crate::runtime::Mutex;
 use crate::{in_state, reached};
@@ -45,6 +46,8 @@ pub struct CompactionStats {
     pub result: Option<Compacted>,
 }
 
+blank!(CompactionStats);
+
 #[derive(Debug, thiserror::Error)]
 enum CompactionError {
     #[error(transparent)]
@@ -56,7 +59,7 @@ enum CompactionError {
 /// The compaction of one topic.
 pub(in crate::broker) struct Compactor {
     ledger: ManagedLedger,
-    stats: Mutex<CompactionStats>,
+    stats: Mutex<Sparse<CompactionStats>>,
     /// The policy starts no compaction before this time.
     next_at: Mutex<Instant>,
     /// The last search for messages that retention no longer keeps.
@@ -75,7 +78,7 @@ impl Compactor {
 
     pub(in crate::broker) fn stats(&self) -> CompactionStats {
         let result = self.ledger.compacted().map(|log| log.at);
-        CompactionStats { result, ..self.stats.lock().clone() }
+        CompactionStats { result, ..CompactionStats::clone(&self.stats.lock()) }
     }
 
     /// Starts a compaction. Returns false if one is running.

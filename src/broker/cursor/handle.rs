@@ -163,7 +163,7 @@ impl Cursor {
             stored: tokio::sync::Mutex::new(stored),
         });
         if inner.value.is_some() {
-            inner.context.runtime.tasks.spawn("cursor", store_changes(Arc::clone(&inner)));
+            inner.context.broker.runtime.tasks.spawn("cursor", store_changes(Arc::clone(&inner)));
         }
         Self { inner }
     }
@@ -425,8 +425,8 @@ async fn store_changes(inner: Arc<Inner>) {
         }
         if !awaited {
             // No acknowledgement waits for a receipt: collect more for a while, until one does.
-            let clock = &inner.context.runtime.clock;
-            let deadline = clock.now() + inner.context.flush_interval;
+            let clock = &inner.context.broker.runtime.clock;
+            let deadline = clock.now() + inner.context.broker.config.cursor_flush_interval;
             let mut due = clock.sleep_until(deadline);
             loop {
                 tokio::select! {
@@ -451,11 +451,11 @@ async fn store_changes(inner: Arc<Inner>) {
             Err(error) => {
                 tracing::warn!(
                     cursor = inner.name,
-                    topic = inner.context.topic,
+                    topic = &*inner.context.topic,
                     %error,
                     "cursor state not stored; retrying"
                 );
-                inner.context.runtime.clock.sleep(RETRY_PAUSE).await;
+                inner.context.broker.runtime.clock.sleep(RETRY_PAUSE).await;
             }
         }
     }
@@ -476,7 +476,7 @@ fn restore(
         reached!("cursor: a position beyond the log's end was repaired");
         tracing::warn!(
             cursor = name,
-            topic = context.topic,
+            topic = &*context.topic,
             stored = %snapshot.mark_delete,
             repaired = %state.mark_delete(),
             "the cursor pointed beyond the log's end: acknowledged entries were lost"

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::OnceCell;
 
 use super::chain::BEFORE_ALL;
+use crate::broker::sparse::blank;
 use crate::domain::{LedgerId, Position, WallTime};
 use crate::ledger::LedgerReader;
 use crate::reached;
@@ -103,6 +104,8 @@ pub(super) struct Compaction {
     /// The last entry deleted since the topic was loaded.
     trimmed_to: Option<Position>,
 }
+
+blank!(Compaction);
 
 impl Compaction {
     /// Returns the state according to the topic's record.

@@ -88,7 +88,8 @@ mod tests {
             let mut ledgers = listed.clone();
             drop_deleted(context, &mut ledgers).await.unwrap();
             assert_eq!(ledgers, listed, "metadata was not restored");
-            let context = BrokerContext { restored: Arc::default(), ..context.clone() };
+            let context =
+                BrokerContext { restored: Arc::default(), ..BrokerContext::clone(context) };
             let restored = Bytes::from_static(RestoreRecord::OF_TESTS);
             context.metadata.put(RestoreRecord::KEY, restored, Expect::Any, None).await.unwrap();
             drop_deleted(&context, &mut ledgers).await.unwrap();

@@ -30,7 +30,8 @@ impl LedgerEvents for Unheard {
 
 /// Returns access to the record of a topic, after importing the topic if necessary.
 pub(super) async fn record_store(
-    context: &BrokerContext,
+    context: &Arc<BrokerContext>,
+    home: Home,
     name: &str,
     events: &Arc<dyn LedgerEvents>,
 ) -> Result<RecordStore, ManagedLedgerError> {
@@ -38,10 +39,10 @@ pub(super) async fn record_store(
         metadata: Arc::clone(&context.metadata),
         clock: context.runtime.clock.clone(),
         key: Shared::key(name),
-        home: context.home.clone(),
+        home: home.clone(),
         share: None,
     };
-    let Home::Log(log) = &context.home else { return Ok(store) };
+    let Home::Log(log) = &home else { return Ok(store) };
     let topic = TopicName::parse(name).map_err(|_| ManagedLedgerError::NotFound)?;
     let (confirmed, deposed) = (Arc::clone(events), Arc::clone(events));
     let on_lost = move |reason| deposed.send(LedgerEvent::Deposed(reason));
@@ -54,13 +55,13 @@ pub(super) async fn record_store(
 }
 
 async fn import(
-    context: &BrokerContext,
+    context: &Arc<BrokerContext>,
     name: &str,
     store: &RecordStore,
     share: &Share,
 ) -> Result<(), ManagedLedgerError> {
     let former = RecordStore { home: Home::Metadata, share: None, ..store.clone() };
-    let ledger = match open_in(context.clone(), &former, name, false, Arc::new(Unheard)).await {
+    let ledger = match open_in(context, &former, name, false, Arc::new(Unheard)).await {
         Err(ManagedLedgerError::NotFound) => return Ok(()),
         opened => opened?.0,
     };

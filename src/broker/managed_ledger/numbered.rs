@@ -163,7 +163,7 @@ impl NumberedLog {
         self.check_owner(changed.await)?;
         if let Err(error) = trim::trim(&self.shared, false).await {
             // The topic's next trim tries again.
-            tracing::info!(%error, topic = self.shared.name, "trimmed entries are not freed yet");
+            tracing::info!(%error, topic = &*self.shared.name, "trimmed entries are not freed yet");
         }
         Ok(())
     }

@@ -13,7 +13,7 @@ use super::compare_and_set::CasError;
 use super::deleted::drop_deleted;
 use super::error::ManagedLedgerError;
 use super::handle::ManagedLedger;
-use super::home::RecordStore;
+use super::home::{Home, RecordStore};
 use super::import::record_store;
 use super::machine::{Machine, MachineLimits};
 use super::owned_record::{HeldRecord, OwnedRecord};
@@ -38,25 +38,26 @@ const CLAIMS_MAX: u32 = 5;
 /// created and listed when the first entry arrives. `events` must pass every event on to the
 /// returned write side.
 pub(in crate::broker) async fn open(
-    context: BrokerContext,
+    context: &Arc<BrokerContext>,
+    home: Home,
     name: &str,
     create: bool,
     events: Arc<dyn LedgerEvents>,
 ) -> Result<(ManagedLedger, Appender), ManagedLedgerError> {
-    let store = record_store(&context, name, &events).await?;
+    let store = record_store(context, home, name, &events).await?;
     open_in(context, &store, name, create, events).await
 }
 
 /// Opens a topic whose record is in `store`.
 pub(super) async fn open_in(
-    context: BrokerContext,
+    context: &Arc<BrokerContext>,
     store: &RecordStore,
     name: &str,
     create: bool,
     events: Arc<dyn LedgerEvents>,
 ) -> Result<(ManagedLedger, Appender), ManagedLedgerError> {
     for _ in 0..CLAIMS_MAX {
-        let claimed = claim(&context, store, create).await;
+        let claimed = claim(context, store, create).await;
         if matches!(claimed, Ok(Some(_)) | Err(ManagedLedgerError::NotFound)) {
             store.check_home().await?;
         }
@@ -77,19 +78,16 @@ pub(super) async fn open_in(
         let on_lost = move |reason| deposed.send(LedgerEvent::Deposed(reason));
         let record = OwnedRecord::new(claim, Arc::clone(&chain), next_index, held, on_lost);
         let record = Arc::new(record);
+        let name: Arc<str> = name.into();
         let state = TopicState::open(Storage {
-            runtime: context.runtime.clone(),
-            metadata: Arc::clone(&context.metadata),
-            ledgers: context.ledgers.clone(),
-            quorum: context.config.cursor_quorum,
-            ledger_entries_max: context.config.cursor_ledger_entries_max,
-            topic: name.to_owned(),
+            broker: Arc::clone(context),
+            topic: Arc::clone(&name),
             record: Arc::clone(&record),
         });
         let state = state.await?;
         let shared = Arc::new(Shared {
-            context,
-            name: name.to_owned(),
+            context: Arc::clone(context),
+            name,
             chain,
             end: Watched::new(Some(next_number)),
             cursors: Mutex::new(BTreeMap::new()),

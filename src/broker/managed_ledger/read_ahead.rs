@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
+use crate::broker::sparse::blank;
 use crate::domain::{LedgerId, Position};
 
 /// Runs kept for a topic, and as many following runs. The oldest are dropped.
@@ -31,6 +32,8 @@ pub(super) struct ReadAhead {
     /// A reader by index has skipped an entry that it cannot use.
     pub(super) has_skipped: bool,
 }
+
+blank!(ReadAhead);
 
 impl ReadAhead {
     /// Returns up to `count` stored payloads from `first` on, and stops after `bytes_max` bytes. A

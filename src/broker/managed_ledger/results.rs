@@ -39,7 +39,7 @@ impl ManagedLedger {
         let Some(stored) = stored.and_then(|mut parts| parts.pop()) else { return Ok(()) };
         let record: CompactionRecord = serde_json::from_slice(&stored)
             .map_err(|error| ManagedLedgerError::Metadata(format!("compaction: {error}")))?;
-        *self.shared().compaction.lock() = Compaction::of(record);
+        **self.shared().compaction.lock() = Compaction::of(record);
         Ok(())
     }
 
@@ -111,7 +111,7 @@ impl ManagedLedger {
             match self.context().ledgers.delete(ledger).await {
                 Ok(()) => self.shared().compaction.lock().deleted(ledger),
                 Err(error) => {
-                    tracing::warn!(%ledger, %error, topic = self.shared().name, "compacted ledger not deleted");
+                    tracing::warn!(%ledger, %error, topic = self.name(), "compacted ledger not deleted");
                 }
             }
         }

@@ -151,7 +151,7 @@ pub(super) async fn close_last(shared: &Shared, writer: &AnyWriter, is_known: bo
     };
     // Only an optimization: the next owner recovers any ledger not listed as closed.
     if let Err(error) = shared.record.write(&mut held, &chain).await {
-        tracing::debug!(%error, topic = shared.name, "topic record not updated at close");
+        tracing::debug!(%error, topic = &*shared.name, "topic record not updated at close");
     }
 }
 

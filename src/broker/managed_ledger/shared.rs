@@ -10,7 +10,6 @@ use super::any_ledger::AnyReader;
 use super::chain::Chain;
 use super::compaction::Compaction;
 use super::error::ManagedLedgerError;
-use super::home::Home;
 use super::owned_record::{OwnedRecord, RECORD_CHANGED};
 use super::read_ahead::ReadAhead;
 use super::tail_cache::TailCache;
@@ -19,6 +18,7 @@ use crate::broker::config::BrokerConfig;
 use crate::broker::cursor::{Cursor, CursorContext};
 use crate::broker::policies::PolicyStore;
 use crate::broker::quota::Quotas;
+use crate::broker::sparse::Sparse;
 use crate::broker::topic_state::TopicState;
 use crate::domain::{EntryId, LedgerId, TopicName};
 use crate::ledger::{LedgerClient, Quorum, WriterEnd, WriterEvents};
@@ -46,8 +46,6 @@ pub struct BrokerContext {
     pub(in crate::broker) latencies: Arc<LatencyRecord>,
     /// The trace of a restore of metadata, read once: brokers do not outlive a restore.
     pub(in crate::broker) restored: Arc<OnceCell<Option<RestoreRecord>>>,
-    /// Set for each topic that is loaded.
-    pub(in crate::broker) home: Home,
 }
 
 /// Events for the write side of a managed ledger.
@@ -70,8 +68,8 @@ pub(in crate::broker) trait LedgerEvents: WriterEvents {
 
 /// Lock order: cursors, chain, one cursor or compaction, the topic's state.
 pub(super) struct Shared {
-    pub(super) context: BrokerContext,
-    pub(super) name: String,
+    pub(super) context: Arc<BrokerContext>,
+    pub(super) name: Arc<str>,
     pub(super) chain: Arc<Mutex<Chain>>,
     /// The sequence number of the next committed entry; `None` once the log is closed.
     pub(super) end: Watched<Option<u64>>,
@@ -85,8 +83,8 @@ pub(super) struct Shared {
     /// tail cache, where they would evict those of topics with consumers.
     pub(super) has_readers: AtomicBool,
     pub(super) readers: Mutex<VecDeque<(LedgerId, Arc<AnyReader>)>>,
-    pub(super) read_ahead: Mutex<ReadAhead>,
-    pub(super) compaction: Mutex<Compaction>,
+    pub(super) read_ahead: Mutex<Sparse<ReadAhead>>,
+    pub(super) compaction: Mutex<Sparse<Compaction>>,
     pub(super) events: Arc<dyn LedgerEvents>,
 }
 
@@ -144,7 +142,7 @@ impl Shared {
                 continue;
             }
             if let Err(error) = self.context.ledgers.delete(*ledger).await {
-                tracing::warn!(%ledger, %error, topic = self.name, "ledger not deleted");
+                tracing::warn!(%ledger, %error, topic = &*self.name, "ledger not deleted");
             }
         }
     }
@@ -152,9 +150,8 @@ impl Shared {
     /// Returns the services and shared state for a cursor.
     pub(super) fn cursor_context(&self) -> CursorContext {
         CursorContext {
-            runtime: self.context.runtime.clone(),
-            flush_interval: self.context.config.cursor_flush_interval,
-            topic: self.name.clone(),
+            broker: Arc::clone(&self.context),
+            topic: Arc::clone(&self.name),
             chain: Arc::clone(&self.chain),
         }
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::Semaphore;
 
-use super::{BrokerContext, Home, TailCache};
+use super::{BrokerContext, TailCache};
 use super::{LedgerEvent, LedgerEvents};
 use crate::broker::quota::Quotas;
 use crate::broker::{BrokerConfig, PolicyStore};
@@ -18,7 +18,7 @@ use crate::runtime::interleaved::runtime;
 use crate::runtime::sim::{World as SimWorld, WorldSettings};
 
 pub(in crate::broker) struct World {
-    pub(in crate::broker) context: BrokerContext,
+    pub(in crate::broker) context: Arc<BrokerContext>,
     pub(in crate::broker) metadata: Arc<FakeMetadata>,
     pub(in crate::broker) bookies: Arc<FakeBookies>,
 }
@@ -52,9 +52,8 @@ fn world_on(runtime: Runtime) -> World {
         compaction: Arc::new(Semaphore::new(1)),
         latencies: Arc::default(),
         restored: Arc::default(),
-        home: Home::default(),
     };
-    World { context, metadata, bookies }
+    World { context: Arc::new(context), metadata, bookies }
 }
 
 /// Runs a test on virtual time, so that concurrent steps interleave the same way in every run.

@@ -12,7 +12,7 @@ use tokio::sync::{Notify, oneshot};
 use super::machine::NewEntry;
 use super::shared::Shared;
 use super::testing::{World, run_virtually, world};
-use super::{Appender, LedgerEvent, ManagedLedger, ManagedLedgerError};
+use super::{Appender, Home, LedgerEvent, ManagedLedger, ManagedLedgerError};
 use crate::broker::cursor::{EntryState, recover_cursors};
 use crate::broker::{
     AckRequest, AckTarget, AckType, AppendTerms, InitialPosition, ProducerKey, Publish,
@@ -176,7 +176,7 @@ async fn open(world: &World) -> (Log, Arc<Recorder>) {
     let sender = inputs.clone();
     let events =
         super::testing::listener(move |event| drop(sender.send_unbounded(Input::Event(event))));
-    let opened = super::open(world.context.clone(), "t", true, events).await;
+    let opened = super::open(&world.context, Home::Metadata, "t", true, events).await;
     let (ledger, appender) = opened.unwrap();
     let runtime = &world.context.runtime;
     let writing = write(appender, receiver, Arc::clone(&recorder), runtime.clock.clone());
@@ -379,7 +379,8 @@ fn acknowledgements_survive_and_hold_back_trimming() {
         third.close().await;
         third.delete().await.unwrap();
         let gone =
-            super::open(world.context.clone(), "t", false, super::testing::listener(drop)).await;
+            super::open(&world.context, Home::Metadata, "t", false, super::testing::listener(drop))
+                .await;
         assert_eq!(gone.err(), Some(ManagedLedgerError::NotFound));
     });
 }

@@ -111,7 +111,9 @@ pub(super) async fn trim(shared: &Shared, truncates: bool) -> Result<(), Managed
     }
     drop(held);
     shared.readers.lock().retain(|(id, _)| !dropped.contains(id));
-    shared.read_ahead.lock().forget(&dropped);
+    if let Some(read_ahead) = shared.read_ahead.lock().used() {
+        read_ahead.forget(&dropped);
+    }
     shared.delete_ledgers(&dropped).await;
     Ok(())
 }

@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use super::command::ProducerRequest;
 use crate::broker::error::BrokerError;
 use crate::broker::messages::{AccessMode, ProducerKey};
+use crate::broker::sparse::blank;
 
 /// The property of the topic's record that holds the epoch.
 pub(super) const EPOCH_PROPERTY: &str = "producer-epoch";
@@ -81,12 +82,9 @@ pub(super) struct Access {
     pub(super) waiting: VecDeque<ProducerRequest>,
 }
 
-impl Access {
-    /// Creates the state of a topic from the epoch in its record.
-    pub(super) fn new(stored_epoch: Option<&str>) -> Self {
-        Self { epoch: stored_epoch.and_then(|epoch| epoch.parse().ok()), ..Self::default() }
-    }
+blank!(Access);
 
+impl Access {
     pub(super) const fn is_changing(&self) -> bool {
         self.is_storing || self.entering.is_some()
     }

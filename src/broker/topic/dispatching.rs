@@ -87,7 +87,9 @@ impl TopicTask {
                         deliver(subscription, consumer, epoch, &entries, content, (now, wall));
                     self.shared.delivered.add(messages, bytes);
                     subscription.dispatch_limit.take(messages, bytes, now);
-                    self.throttle.dispatch.take(messages, bytes, now);
+                    if let Some(throttle) = self.throttle.used() {
+                        throttle.dispatch.take(messages, bytes, now);
+                    }
                     if !has_room {
                         let event = Event::Room { consumer, has_room };
                         effects.extend(subscription.machine.on(event, wall));

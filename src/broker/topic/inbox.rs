@@ -6,11 +6,10 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use futures_util::future::FutureExt;
-use futures_util::stream::{FuturesUnordered, StreamExt};
 
 use super::command::Command;
 use super::handle::Executor;
-use super::job::{Finished, Job};
+use super::job::{Finished, Jobs};
 use super::load::dispatch_options;
 use super::message_rules::MessageRules;
 use super::task::TopicTask;
@@ -45,19 +44,19 @@ impl Inbox {
         let mut timer = clock.sleep_until(topic.wake_at);
         *self.state.lock() = Some(topic);
         let inbox = Occupied(self);
-        let mut jobs: FuturesUnordered<Job> = FuturesUnordered::new();
+        let mut jobs = Jobs::default();
         loop {
             let mut finished = Vec::new();
             tokio::select! {
                 biased;
                 () = mailbox.woken() => {}
-                done = jobs.next(), if !jobs.is_empty() => finished.extend(done),
+                done = jobs.next() => finished.push(done),
                 () = &mut timer => {}
             }
             // The selection above prefers the mailbox. The bound keeps jobs that are always ready
             // from starving it in turn.
             while finished.len() < JOBS_A_TURN
-                && let Some(Some(done)) = jobs.next().now_or_never()
+                && let Some(done) = jobs.next().now_or_never()
             {
                 finished.push(done);
             }
@@ -68,7 +67,7 @@ impl Inbox {
                 if topic.ended {
                     return;
                 }
-                jobs.extend(topic.jobs.drain(..));
+                jobs.start(std::mem::take(&mut topic.jobs));
                 let due = topic.next_deadline();
                 if due < topic.wake_at || topic.now >= topic.wake_at {
                     topic.wake_at = due;

@@ -1,9 +1,12 @@
 //! Jobs of a topic's task: work that waits for storage or metadata runs beside the mailbox, and its
 //! result is handled in a turn.
 
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::Poll;
 
 use futures_util::future::BoxFuture;
+use futures_util::stream::{FuturesUnordered, StreamExt};
 
 use super::command::{ProducerRequest, Reply, SubscribeRequest};
 use super::deduplication::Deduplication;
@@ -100,4 +103,26 @@ pub(super) struct Upkeep {
     pub(super) deeds: Vec<Deed>,
     /// The oldest unacknowledged message exceeds the quota by age, which has this reaction.
     pub(super) overdue: Option<QuotaReaction>,
+}
+
+/// The running jobs of a topic. Takes no memory while there are none.
+#[derive(Default)]
+pub(super) struct Jobs(Option<FuturesUnordered<Job>>);
+
+impl Jobs {
+    pub(super) fn start(&mut self, jobs: Vec<Job>) {
+        if !jobs.is_empty() {
+            self.0.get_or_insert_default().extend(jobs);
+        }
+        self.0.take_if(|running| running.is_empty());
+    }
+
+    /// Returns the result of the next job that ends. Never completes without a job. Cancellation safe.
+    pub(super) fn next(&mut self) -> impl Future<Output = Finished> {
+        // An `async fn` would make the task of every idle topic hold a result.
+        poll_fn(|context| match self.0.as_mut().map(|running| running.poll_next_unpin(context)) {
+            Some(Poll::Ready(Some(done))) => Poll::Ready(done),
+            _ => Poll::Pending,
+        })
+    }
 }

@@ -27,7 +27,9 @@ impl TopicTask {
             return;
         }
         // The clients of some may have gone.
-        self.access.waiting.retain(|waiting| !waiting.reply.is_closed());
+        if let Some(access) = self.access.used() {
+            access.waiting.retain(|waiting| !waiting.reply.is_closed());
+        }
         let is_awaited = !self.access.waiting.is_empty();
         self.admit_or_wait(request, is_awaited);
     }
@@ -129,7 +131,7 @@ impl TopicTask {
 
     /// Passes exclusive access on at the end of a turn.
     pub(super) fn advance_access(&mut self) {
-        if self.closing.is_some() || self.access.is_storing {
+        if self.access.is_unused() || self.closing.is_some() || self.access.is_storing {
             return;
         }
         if self.access.entering.is_some() {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 
-use super::access::{Access, EPOCH_PROPERTY};
+use super::access::EPOCH_PROPERTY;
 use super::deduplication::Deduplication;
 use super::delays::Delays;
 use super::handle::{Stored, Topic, TopicShared};
@@ -18,7 +18,7 @@ use super::transient;
 use crate::broker::compaction::Compactor;
 use crate::broker::config::BrokerConfig;
 use crate::broker::dispatch::DispatchOptions;
-use crate::broker::managed_ledger::{self, BrokerContext, ManagedLedger, ManagedLedgerError};
+use crate::broker::managed_ledger::{self, BrokerContext, Home, ManagedLedger, ManagedLedgerError};
 use crate::broker::messages::{InitialPosition, SubscriptionType};
 use crate::broker::policies::{Policies, PolicyLevel};
 use crate::broker::subscription::Subscription;
@@ -36,7 +36,8 @@ pub(in crate::broker) type LoadError = ManagedLedgerError;
 
 /// Loads a topic. `on_end` is called when the topic ends here, before any client is notified.
 pub(in crate::broker) async fn load(
-    context: &BrokerContext,
+    context: &Arc<BrokerContext>,
+    home: Home,
     name: &TopicName,
     create: bool,
     names: Arc<ProducerNames>,
@@ -49,7 +50,7 @@ pub(in crate::broker) async fn load(
     let (sender, receiver) = mailbox(MAILBOX_MAX);
     let inbox = Arc::new(Inbox::new(sender));
     let events = Arc::clone(&inbox);
-    let opened = managed_ledger::open(context.clone(), &name.to_string(), create, events).await?;
+    let opened = managed_ledger::open(context, home, &name.to_string(), create, events).await?;
     let (ledger, mut appender) = opened;
     let restored = restore(context, name, &ledger).await;
     let (deduplication, idempotence, transactions, delays, subscriptions) = match restored {
@@ -84,7 +85,9 @@ pub(in crate::broker) async fn load(
     let created = ledger.created().await;
     let mut task =
         TopicTask::new(shared, context, (ledger, appender), names, subscriptions, on_end);
-    task.access = Access::new(epoch.as_deref());
+    if let Some(epoch) = epoch {
+        task.access.epoch = epoch.parse().ok();
+    }
     task.created = created;
     task.deduplication = deduplication.map(Box::new);
     task.transactions.state =

@@ -24,6 +24,7 @@ use crate::broker::messages::{CloseReason, ProducerKey};
 use crate::broker::meter::Meter;
 use crate::broker::policies::{QuotaReaction, TopicPolicies};
 use crate::broker::shrink::shrink_map;
+use crate::broker::sparse::Sparse;
 use crate::broker::subscription::Subscription;
 use crate::domain::{Instant, WallTime};
 use crate::runtime::{Clock, prefetch};
@@ -62,7 +63,7 @@ pub(super) struct TopicTask {
     pub(super) appender: Appender,
     pub(super) names: Arc<ProducerNames>,
     pub(super) producers: Producers,
-    pub(super) access: Access,
+    pub(super) access: Sparse<Access>,
     pub(super) deduplication: Option<Box<Deduplication>>,
     /// Deduplication is being switched on or off.
     pub(super) is_changing_deduplication: bool,
@@ -85,7 +86,7 @@ pub(super) struct TopicTask {
     /// Producers with outcomes to send in this turn.
     pub(super) touched: Vec<ProducerKey>,
     pub(super) reads: PendingReads,
-    pub(super) throttle: Throttle,
+    pub(super) throttle: Sparse<Throttle>,
     /// Counter for subscriptions and consumers.
     pub(super) next_number: u64,
     pub(super) inward: Meter,
@@ -136,7 +137,7 @@ impl TopicTask {
             appender,
             names,
             producers: Producers::default(),
-            access: Access::default(),
+            access: Sparse::default(),
             deduplication: None,
             is_changing_deduplication: false,
             idempotence: None,
@@ -152,7 +153,7 @@ impl TopicTask {
             has_new_data: false,
             touched: Vec::new(),
             reads: PendingReads::default(),
-            throttle: Throttle::default(),
+            throttle: Sparse::default(),
             inward: Meter::new(now),
             storing: Storing::new(Arc::clone(&context.latencies), now),
             created: WallTime::default(),
@@ -189,7 +190,6 @@ impl TopicTask {
         self.appender.shrink();
         self.producers.shrink();
         self.storing.shrink();
-        self.jobs.shrink_to_fit();
         shrink_map(&mut self.opening);
         shrink_map(&mut self.reads.0);
         self.subscriptions.values_mut().for_each(|subscription| subscription.shrink());

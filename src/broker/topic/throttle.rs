@@ -32,10 +32,13 @@ impl TopicTask {
     /// Takes over the rates of the topic's policies.
     pub(super) fn apply_rates(&mut self) {
         let now = self.now;
-        self.throttle.publish.set(self.policies.publish_rate(), now);
-        self.throttle.dispatch.set(self.policies.dispatch_rate(), now);
+        let (publish, dispatch) = (self.policies.publish_rate(), self.policies.dispatch_rate());
+        if publish.is_some() || dispatch.is_some() || !self.throttle.is_unused() {
+            self.throttle.publish.set(publish, now);
+            self.throttle.dispatch.set(dispatch, now);
+        }
         if let Some(stored) = &self.shared.stored {
-            stored.fetch_limit.lock().set(self.policies.dispatch_rate(), now);
+            stored.fetch_limit.lock().set(dispatch, now);
         }
         let rate = self.policies.subscription_dispatch_rate();
         for subscription in self.subscriptions.values_mut() {
@@ -78,6 +81,9 @@ impl TopicTask {
 
     /// Moves waiting entries into the turn's batch as far as the limit allows.
     pub(super) fn release_entries(&mut self) {
+        if self.throttle.is_unused() {
+            return;
+        }
         while let Some((due, entry)) = self.throttle.held.front() {
             if entry.refused.is_none() {
                 if (*due > self.now && self.shared.tenant.has_rate())

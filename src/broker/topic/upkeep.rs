@@ -57,7 +57,9 @@ impl TopicTask {
                 subscription.used_at = self.now;
             }
         }
-        self.throttle.subscribe.forget_old(&self.policies, self.now);
+        if let Some(throttle) = self.throttle.used() {
+            throttle.subscribe.forget_old(&self.policies, self.now);
+        }
         self.store_transactions(true);
         self.survey_acknowledging();
         let has_old = !self.old_transactions().is_empty();

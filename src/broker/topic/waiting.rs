@@ -6,6 +6,7 @@ use super::subscribe_rate::SubscribeAttempts;
 use crate::broker::managed_ledger::machine::NewEntry;
 use crate::broker::messages::ProducerKey;
 use crate::broker::rate_limit::RateLimit;
+use crate::broker::sparse::blank;
 use crate::domain::Instant;
 
 /// The present use of a topic's rate limits.
@@ -20,3 +21,5 @@ pub(super) struct Throttle {
     /// Times that entries began to wait.
     pub(super) times: u64,
 }
+
+blank!(Throttle);

@@ -32,7 +32,7 @@ impl TopicState {
     /// Deletes the records that metadata still has of a topic in a log, the topic's own last. They would
     /// be imported again after its deletion.
     pub(in crate::broker) async fn delete_from_metadata(&self) -> Result<(), ManagedLedgerError> {
-        let (metadata, claim) = (&self.storage.metadata, &self.storage.record.claim);
+        let (metadata, claim) = (&self.storage.broker.metadata, &self.storage.record.claim);
         let (prefix, key) = (self.storage.prefix(), &claim.store.key);
         let (mut pages, mut records) = (Pages::new(metadata, &prefix), Vec::new());
         while let Some(page) = pages.next().await? {

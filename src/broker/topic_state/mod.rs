@@ -87,7 +87,7 @@ impl TopicState {
         for (name, slot) in self.slots() {
             let value = StateValue { state: self.clone(), name, slot };
             if let Err(error) = value.write(Change::Remove, None).await {
-                tracing::warn!(%error, name = ?value.name, topic = self.storage.topic, "state not deleted");
+                tracing::warn!(%error, name = ?value.name, topic = &*self.storage.topic, "state not deleted");
             }
         }
     }

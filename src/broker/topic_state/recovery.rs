@@ -33,7 +33,7 @@ pub(super) async fn recover(
 ) -> Result<Option<Recovered>, StateError> {
     let _state = in_state!("state: recovery");
     for _ in 0..CLAIMS_MAX {
-        let found = storage.metadata.get(&storage.key(name)).await;
+        let found = storage.broker.metadata.get(&storage.key(name)).await;
         let Some(found) = found.map_err(|error| StateError::Failed(error.to_string()))? else {
             return Ok(None);
         };
@@ -95,21 +95,21 @@ async fn last_parts(
         Err(Unread::Failed(error)) => Err(StateError::Failed(error)),
         Err(Unread::Lost(reason)) => {
             reached!("state: fell back to the record");
-            tracing::warn!(?name, topic = storage.topic, %ledger, reason, "an older state of the topic is used");
+            tracing::warn!(?name, topic = &*storage.topic, %ledger, reason, "an older state of the topic is used");
             Ok(None)
         }
     }
 }
 
 async fn read_last(storage: &Storage, ledger: LedgerId) -> Result<Vec<Part>, Unread> {
-    let closed = storage.ledgers.recover(ledger).await.map_err(|error| match error {
+    let closed = storage.broker.ledgers.recover(ledger).await.map_err(|error| match error {
         RecoveryError::NoLedger(_) => Unread::Lost(error.to_string()),
         _ => Unread::Failed(error.to_string()),
     })?;
     if closed.last_entry == EntryId::NONE {
         return Err(Unread::Lost("its ledger is empty".to_owned()));
     }
-    let reader = storage.ledgers.open(ledger).await.map_err(unread)?;
+    let reader = storage.broker.ledgers.open(ledger).await.map_err(unread)?;
     let last = read_parts(&reader, closed.last_entry, closed.last_entry).await?;
     let back = last.first().map_or(0, |last| last.back);
     if back == 0 {

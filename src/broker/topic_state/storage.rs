@@ -5,23 +5,15 @@ use std::sync::Arc;
 use super::error::StateError;
 use super::name::StateName;
 use crate::broker::bundle_log::Share;
-use crate::broker::managed_ledger::OwnedRecord;
-use crate::ledger::{LedgerClient, Quorum};
-use crate::metadata::Metadata;
-use crate::runtime::Runtime;
+use crate::broker::managed_ledger::{BrokerContext, OwnedRecord};
 
 /// Records read per page.
 const PAGE: usize = 200;
 
 /// The storage of all values of one topic.
 pub(in crate::broker) struct Storage {
-    pub(in crate::broker) runtime: Runtime,
-    pub(in crate::broker) metadata: Metadata,
-    pub(in crate::broker) ledgers: LedgerClient,
-    pub(in crate::broker) quorum: Quorum,
-    /// Entries in the ledger of a value before it moves to a new one.
-    pub(in crate::broker) ledger_entries_max: u64,
-    pub(in crate::broker) topic: String,
+    pub(in crate::broker) broker: Arc<BrokerContext>,
+    pub(in crate::broker) topic: Arc<str>,
     pub(in crate::broker) record: Arc<OwnedRecord>,
 }
 
@@ -55,7 +47,7 @@ impl Storage {
         let mut names = Vec::new();
         let mut after: Option<String> = None;
         loop {
-            let page = self.metadata.list(&prefix, after.as_deref(), PAGE).await;
+            let page = self.broker.metadata.list(&prefix, after.as_deref(), PAGE).await;
             let page = page.map_err(|error| StateError::Failed(error.to_string()))?;
             let Some((last, _)) = page.last() else { return Ok(names) };
             after = Some(last.clone());

@@ -59,8 +59,9 @@ async fn write_record(
     record: &Bytes,
     expect: Expect,
 ) -> Result<Revision, StateError> {
-    let (key, clock) = (storage.key(name), &storage.runtime.clock);
-    let written = compare_and_set(&storage.metadata, clock, &key, record.clone(), expect).await;
+    let (key, clock) = (storage.key(name), &storage.broker.runtime.clock);
+    let written =
+        compare_and_set(&storage.broker.metadata, clock, &key, record.clone(), expect).await;
     written.map_err(|error| match error {
         CasError::Conflict => StateError::Ended,
         CasError::Unknown(error) => StateError::Failed(error),
@@ -77,7 +78,7 @@ impl Store {
         if value.len() > RECORD_BYTES_MAX {
             return Err(StateError::Refused("a new value is too large"));
         }
-        let record = format::record(&value, None, storage.runtime.random.next());
+        let record = format::record(&value, None, storage.broker.runtime.random.next());
         let version = write_record(storage, name, &record, Expect::Absent).await?;
         Ok(Self::of_record(version, None, value, true))
     }
@@ -99,7 +100,8 @@ impl Store {
         addition: Bytes,
     ) -> Result<(), StateError> {
         let takes_more = |open: &mut Open| {
-            open.additions < ADDITIONS_MAX && open.entries < storage.ledger_entries_max
+            open.additions < ADDITIONS_MAX
+                && open.entries < storage.broker.config.cursor_ledger_entries_max
         };
         let Some(mut open) = self.open.take_if(takes_more) else {
             return Err(StateError::Refused("the value must be put again"));
@@ -122,7 +124,7 @@ impl Store {
         self.is_newest = false;
         let is_short = value.len() <= RECORD_BYTES_MAX;
         let is_written = match self.open.take() {
-            Some(mut open) if open.entries < storage.ledger_entries_max => {
+            Some(mut open) if open.entries < storage.broker.config.cursor_ledger_entries_max => {
                 let written = open.write(value.clone()).await;
                 open.additions = 0;
                 self.open = written.is_ok().then_some(open);
@@ -152,7 +154,11 @@ impl Store {
         let progress = Arc::new(WriterProgress::default());
         let purpose = format!("cursor {} of {}", name.stored(), storage.topic);
         let events: Arc<WriterProgress> = Arc::clone(&progress);
-        let created = storage.ledgers.create(storage.quorum, &purpose, events).await;
+        let created = storage
+            .broker
+            .ledgers
+            .create(storage.broker.config.cursor_quorum, &purpose, events)
+            .await;
         let writer = created.map_err(|error| StateError::Failed(error.to_string()))?;
         let ledger = writer.ledger();
         let mut open = Open { writer, progress, entries: 0, additions: 0 };
@@ -165,7 +171,7 @@ impl Store {
             Err(_) => {
                 reached!("state: could not move to a new ledger");
                 if self.doubtful.is_none() {
-                    let _ = storage.ledgers.delete(ledger).await;
+                    let _ = storage.broker.ledgers.delete(ledger).await;
                 }
             }
         }
@@ -181,7 +187,7 @@ impl Store {
         value: &Bytes,
     ) -> Result<(), StateError> {
         if let Some((record, named)) = self.doubtful.clone() {
-            let found = storage.metadata.get(&storage.key(name)).await;
+            let found = storage.broker.metadata.get(&storage.key(name)).await;
             let found = found.map_err(|error| StateError::Failed(error.to_string()))?;
             if let Some(found) = found.filter(|found| found.value == record) {
                 reached!("state: a record of unknown outcome was written");
@@ -189,7 +195,7 @@ impl Store {
                 self.ledger = named;
             }
         }
-        let record = format::record(value, ledger, storage.runtime.random.next());
+        let record = format::record(value, ledger, storage.broker.runtime.random.next());
         let expect = Expect::Version(self.version);
         match write_record(storage, name, &record, expect).await {
             Ok(version) => self.version = version,
@@ -204,7 +210,7 @@ impl Store {
         let old = std::mem::replace(&mut self.ledger, ledger);
         if let Some(old) = old.filter(|old| Some(*old) != ledger) {
             // A failure leaves an orphan; no data is lost.
-            let _ = storage.ledgers.delete(old).await;
+            let _ = storage.broker.ledgers.delete(old).await;
         }
         Ok(())
     }
@@ -227,16 +233,16 @@ impl Store {
     ) -> Result<(), StateError> {
         self.open = None;
         let key = storage.key(name);
-        let deleted = storage.metadata.delete(&key, Expect::Version(self.version)).await;
+        let deleted = storage.broker.metadata.delete(&key, Expect::Version(self.version)).await;
         if let Err(error) = deleted {
             // After a lost answer, the absence of the key proves the deletion.
-            match storage.metadata.get(&key).await {
+            match storage.broker.metadata.get(&key).await {
                 Ok(None) => {}
                 _ => return Err(StateError::Failed(error.to_string())),
             }
         }
         if let Some(ledger) = self.ledger.take() {
-            let _ = storage.ledgers.delete(ledger).await;
+            let _ = storage.broker.ledgers.delete(ledger).await;
         }
         Ok(())
     }

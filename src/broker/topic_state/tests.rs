@@ -9,7 +9,7 @@ use serde_json::json;
 use super::store::RECORD_BYTES_MAX;
 use super::{Change, StateError, StateName, StateValue, TopicState, format};
 use crate::broker::managed_ledger::testing::{World, run_virtually};
-use crate::broker::managed_ledger::{self, Appender, BEFORE_ALL, LedgerEvent, ManagedLedger};
+use crate::broker::managed_ledger::{self, Appender, BEFORE_ALL, Home, LedgerEvent, ManagedLedger};
 use crate::domain::{BookieId, EntryId, LedgerId, Position};
 
 /// A topic's state at one of its owners.
@@ -28,7 +28,7 @@ async fn take_over(world: &World) -> Owner {
     let events = managed_ledger::testing::listener(move |event| {
         lost.fetch_or(matches!(event, LedgerEvent::Deposed(_)), Ordering::Relaxed);
     });
-    let opened = managed_ledger::open(world.context.clone(), "t", true, events).await;
+    let opened = managed_ledger::open(&world.context, Home::Metadata, "t", true, events).await;
     let (log, appender) = opened.unwrap();
     let state = log.state().clone();
     let value = state.value(StateName::Producers);

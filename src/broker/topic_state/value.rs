@@ -162,8 +162,9 @@ impl StateValue {
         let failed = |error: MetadataError| StateError::Failed(error.to_string());
         if let Some(share) = storage.share() {
             share.remove(self.name.stored()).await?;
-        } else if let Some(found) = storage.metadata.get(&key).await.map_err(failed)? {
-            let deleted = storage.metadata.delete(&key, Expect::Version(found.version)).await;
+        } else if let Some(found) = storage.broker.metadata.get(&key).await.map_err(failed)? {
+            let deleted =
+                storage.broker.metadata.delete(&key, Expect::Version(found.version)).await;
             deleted.map_err(failed)?;
         }
         self.forget();
