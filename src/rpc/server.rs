@@ -248,6 +248,9 @@ async fn serve_connection(
         return until_stopped(&clock, connection, |_| link.go_away(), &calls, stop, &config).await;
     }
     let executor = TaskExecutor::counting(runtime.tasks.clone(), Arc::clone(&calls));
+    // After a stall, all calls of a client may have timed out before they are read. Beyond this number
+    // the connection is closed with its other calls.
+    let cancelled_max = config.streams_max as usize;
     let mut builder = http2::Builder::new(executor);
     builder
         .timer(ClockTimer::new(clock.clone()))
@@ -256,6 +259,7 @@ async fn serve_connection(
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .max_frame_size(FRAME_BYTES)
         .max_concurrent_streams(config.streams_max)
+        .max_pending_accept_reset_streams(cancelled_max)
         .keep_alive_interval(config.keep_alive_interval)
         .keep_alive_timeout(config.keep_alive_timeout);
     let connection = builder.serve_connection(stream_io(stream), routes);

@@ -2,8 +2,11 @@
 
 use std::time::Duration;
 
+use futures_util::future::join_all;
+
 use super::generated::metadata::{GetRequest, metadata_client};
 use super::{Channel, ChannelConfig, ChannelError, PROTOCOL, Routes, ServerConfig, serve};
+use crate::runtime::sim::{World, WorldSettings};
 use crate::runtime::{Shutdown, real};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -113,4 +116,32 @@ async fn idle_connections_do_not_block_new_ones() {
     assert_eq!(status.code(), tonic::Code::Unimplemented);
     stop.trigger();
     server.await.unwrap();
+}
+
+#[test]
+fn calls_that_time_out_during_a_stall_do_not_end_the_connection() {
+    World::run(1, WorldSettings::default(), |world| async move {
+        let server = world.create_node("server", "server");
+        server.start(|runtime| async move {
+            let (listener, stop) = (runtime.network.listen("server:1").await, Shutdown::new());
+            let config = ServerConfig::default();
+            serve(runtime, listener.unwrap(), Routes::new(), config, stop.signal()).await;
+        });
+        world.sleep(Duration::from_millis(10)).await;
+        let runtime = world.create_node("client", "client").runtime();
+        let channel = &Channel::new(runtime, "server:1", ChannelConfig::default());
+        let get = |millis| async move {
+            let mut client = metadata_client::MetadataClient::new(channel.clone());
+            let call = client.get(GetRequest::default());
+            channel.bounded(Duration::from_millis(millis), call).await.unwrap_err().code()
+        };
+        assert_eq!(get(1000).await, tonic::Code::Unimplemented);
+        server.pause();
+        join_all((0..100).map(|_| get(100))).await;
+        let (answer, ()) = tokio::join!(get(1000), async {
+            world.sleep(Duration::from_millis(100)).await;
+            server.resume();
+        });
+        assert_eq!(answer, tonic::Code::Unimplemented);
+    });
 }
