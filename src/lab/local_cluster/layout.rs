@@ -108,23 +108,17 @@ impl Layout {
     }
 
     fn new(folder: &Path, nodes: usize) -> Result<Self, ClusterError> {
-        let free = |wanted| real::free_port(HOST, wanted);
         let usual = |number: usize| {
             let offset = u16::try_from(number - 1).unwrap_or(u16::MAX);
             USUAL_PORTS.map(|port| port.saturating_add(offset))
         };
-        let all_free = (1..=nodes).flat_map(usual).all(|port| free(Some(port)).is_ok());
-        let mut layout = Self { nodes: Vec::new() };
-        for number in 1..=nodes {
-            let ports = if all_free {
-                usual(number)
-            } else {
-                let port = || free(None).map_err(ClusterError::io("a free port"));
-                [port()?, port()?, port()?, port()?, port()?]
-            };
-            layout.nodes.push(NodeLayout::at(folder, number, ports));
+        let mut ports: Vec<u16> = (1..=nodes).flat_map(usual).collect();
+        if ports.iter().any(|port| real::free_port(HOST, Some(*port)).is_err()) {
+            ports = real::free_ports(HOST, ports.len()).map_err(ClusterError::io("a free port"))?;
         }
-        Ok(layout)
+        let of_nodes = (1..).zip(ports.as_chunks().0);
+        let nodes = of_nodes.map(|(number, ports)| NodeLayout::at(folder, number, *ports));
+        Ok(Self { nodes: nodes.collect() })
     }
 
     /// Returns the quorum for this number of bookies, 3/3/2 if there are at least three.

@@ -140,3 +140,11 @@ pub fn free_port(host: &str, wanted: Option<u16>) -> std::io::Result<u16> {
     let listener = std::net::TcpListener::bind((host, wanted.unwrap_or(0)))?;
     Ok(listener.local_addr()?.port())
 }
+
+/// Returns different local ports on which nothing listens now.
+pub fn free_ports(host: &str, count: usize) -> std::io::Result<Vec<u16>> {
+    // All stay bound until the last is drawn, or the system could hand one out twice.
+    let bound = (0..count).map(|_| std::net::TcpListener::bind((host, 0)));
+    let listeners = bound.collect::<std::io::Result<Vec<_>>>()?;
+    listeners.iter().map(|listener| Ok(listener.local_addr()?.port())).collect()
+}

@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use super::{Clock, Disk, Network, OrderedIndexFactory, Random, Runtime, Tasks};
 
-pub use child::{ChildProcess, ChildSignal, end_with_parent, free_port, own_process};
+pub use child::{ChildProcess, ChildSignal, end_with_parent, free_port, free_ports, own_process};
 pub use connection_owner::connection_owner;
 pub use process::{ProcessSignals, run};
 pub use service_manager::{ServiceState, notify_service_manager};
