@@ -99,8 +99,10 @@ pub(super) async fn start(
     raise(&runtime, &config, id, format, &behind).await?;
     // A killed process may have renamed the checkpoint file without syncing the directory. The
     // files that the new checkpoint file no longer names, and journal files below its marks, are
-    // removed soon.
-    disk.sync_directory(&config.ledger_directory).await?;
+    // removed soon. It may also have removed an entry log whose id is now used in another directory.
+    for directory in config.ledger_directories() {
+        disk.sync_directory(&directory).await?;
+    }
     let mut last = read_checkpoint(&disk, &config).await?;
     begin_added_journals(&disk, &config, &journals, &mut last).await?;
     let ledgers = LedgerTable::default();

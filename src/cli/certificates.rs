@@ -12,8 +12,8 @@ use rcgen::{
     KeyUsagePurpose, date_time_ymd,
 };
 
+use super::files::{replace, write_private};
 use super::output::{print_error, print_line};
-use super::tokens::write_private;
 use super::{FAILED, GOOD};
 use crate::connection::tls::NODE_NAME;
 use crate::runtime::real;
@@ -122,7 +122,7 @@ fn write(directory: &Path, name: &str, pem: &str, key: &KeyPair) -> Result<PathB
     }
     write_private(&secret, key.serialize_pem().as_bytes())?;
     let path = directory.join(format!("{name}.pem"));
-    fs::write(&path, pem).map_err(|error| format!("{}: {error}", path.display()))?;
+    replace(&path, pem.as_bytes())?;
     Ok(path)
 }
 
@@ -148,7 +148,7 @@ fn rotate(directory: &Path) -> Result<PathBuf, String> {
     }
     let created = create_authority(directory)?;
     let both = format!("{}{old}", fs::read_to_string(&created).map_err(text)?);
-    fs::write(&created, both).map_err(text)?;
+    replace(&created, both.as_ref())?;
     Ok(created)
 }
 

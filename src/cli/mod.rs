@@ -11,6 +11,7 @@ mod cluster;
 mod configuration;
 mod consume;
 mod documentation;
+mod files;
 mod inspect;
 mod login;
 mod node;

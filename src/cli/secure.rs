@@ -1,12 +1,14 @@
 //! `seawall standalone --secure`: TLS and access control with keys that are created at the first start.
 #![allow(clippy::disallowed_methods, reason = "creates the files that the node reads")]
 
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::certificates::{create_authority, create_certificate};
+use super::files::{sync_name, write_private};
 use super::settings::{Origin, Source};
-use super::tokens::{new_secret, sign, write_private};
+use super::tokens::{new_secret, sign};
 use crate::access::SigningKey;
 
 /// The role of the token that is created.
@@ -43,8 +45,11 @@ pub(super) fn secure(source: &mut Source) -> Result<Secured, String> {
     let folder = folder(source);
     let path = |name: &str| folder.join(name);
     let token = path(TOKEN);
-    if !token.exists() {
-        create(&folder, &source.text("pulsar.advertised"))?;
+    let advertised = source.text("pulsar.advertised");
+    if !folder.exists() {
+        create_at_once(&folder, &advertised)?;
+    } else if !token.exists() {
+        create(&folder, &advertised)?;
     }
     let authority = path("authority.pem");
     if !path(REVOKED).exists() {
@@ -66,10 +71,21 @@ pub(super) fn secure(source: &mut Source) -> Result<Secured, String> {
     Ok(Secured { authority, token })
 }
 
+/// Creates the folder with all its files or not at all, so that an interrupted start can be repeated.
+fn create_at_once(folder: &Path, advertised: &str) -> Result<(), String> {
+    let unfinished = folder.with_extension("new");
+    let failed = |error| format!("{}: {error}", unfinished.display());
+    if unfinished.exists() {
+        fs::remove_dir_all(&unfinished).map_err(failed)?;
+    }
+    create(&unfinished, advertised)?;
+    fs::rename(&unfinished, folder).and_then(|()| sync_name(folder)).map_err(failed)
+}
+
 fn create(folder: &Path, advertised: &str) -> Result<(), String> {
     create_authority(folder)?;
     let mut hosts: Vec<String> = ["localhost", "127.0.0.1", "::1"].map(str::to_owned).into();
-    if let Ok(name) = std::fs::read_to_string("/proc/sys/kernel/hostname") {
+    if let Ok(name) = fs::read_to_string("/proc/sys/kernel/hostname") {
         hosts.push(name.trim().to_owned());
     }
     let advertised = advertised.split("://").last().and_then(|address| address.rsplit_once(':'));
@@ -80,4 +96,20 @@ fn create(folder: &Path, advertised: &str) -> Result<(), String> {
     let token = sign(&SigningKey::parse(&secret)?, None, ADMIN, None, None)?;
     // Written last: it shows that all files are there.
     write_private(&folder.join(TOKEN), token.as_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::runtime::real::own_process;
+
+    #[test]
+    fn an_interrupted_creation_is_repeated() {
+        let data = std::env::temp_dir().join(format!("seawall-secure-{}", own_process()));
+        let (folder, unfinished) = (data.join("security"), data.join("security.new"));
+        create_authority(&unfinished).unwrap();
+        create_at_once(&folder, "").unwrap();
+        assert!(folder.join(TOKEN).exists() && !unfinished.exists());
+        fs::remove_dir_all(data).unwrap();
+    }
 }

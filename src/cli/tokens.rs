@@ -2,7 +2,6 @@
 #![allow(clippy::disallowed_methods, reason = "reads and writes the files that options name")]
 
 use std::fs::{self, OpenOptions};
-use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -10,6 +9,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
+use super::files::{write, write_private};
 use super::output::{print_error, print_line};
 use super::{FAILED, GOOD};
 use crate::access::{
@@ -126,14 +126,6 @@ pub(super) fn new_secret() -> Vec<u8> {
     real::runtime().random.secret().to_vec()
 }
 
-/// Writes a new file that only its owner can read.
-pub(super) fn write_private(path: &Path, content: &[u8]) -> Result<(), String> {
-    let mut options = OpenOptions::new();
-    let file = options.write(true).create_new(true).mode(0o600).open(path);
-    let written = file.and_then(|mut file| file.write_all(content));
-    written.map_err(|error| format!("{}: {error}", path.display()))
-}
-
 fn create_key(options: &CreateKey) -> Result<(), String> {
     let Some(public) = &options.public else {
         return write_private(&options.output, &new_secret());
@@ -186,13 +178,8 @@ fn revoke(options: &Revoke) -> Result<(), String> {
         }
         (None, None) => return Err("neither a token nor a role".to_owned()),
     };
-    let file = OpenOptions::new().append(true).create(true).mode(0o600).open(&options.list);
     // One write: nodes never read half a line.
-    let written = file.and_then(|mut file| {
-        file.write_all(line.as_bytes())?;
-        file.sync_all()
-    });
-    written.map_err(|error| format!("{}: {error}", options.list.display()))
+    write(&options.list, OpenOptions::new().append(true).create(true).mode(0o600), line.as_bytes())
 }
 
 fn show(file: &Path) -> Result<String, String> {

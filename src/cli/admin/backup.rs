@@ -11,6 +11,7 @@ use clap::Args;
 
 use super::connection::{AdminError, Connection};
 use super::done;
+use crate::cli::files::sync_name;
 use crate::cli::output::OutputFormat;
 use crate::metadata;
 use crate::runtime::real;
@@ -49,6 +50,7 @@ pub(super) async fn back_up(
     }
     let bytes = downloaded?;
     opened.sync_all().and_then(|()| fs::rename(&partial, file)).map_err(failed)?;
+    sync_name(file).map_err(failed)?;
     Ok(done(format, &format!("{bytes} bytes written to {}", file.display())))
 }
 

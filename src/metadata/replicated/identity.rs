@@ -110,17 +110,30 @@ impl MemberIdentity {
         prepare_folder(&disk, &config.directory).await?;
         let path = config.directory.join(FILE_NAME);
         let mut identity = match disk.read_file(&path).await? {
-            Some(bytes) => Identity::from_bytes(bytes)
-                .map_err(|detail| MetadataStartError::corrupt(FILE_NAME, detail))?,
+            Some(bytes) => {
+                let corrupt = |detail| MetadataStartError::corrupt(FILE_NAME, detail);
+                let found = Identity::from_bytes(bytes).map_err(corrupt)?;
+                if !found.introduced {
+                    // A first start that failed may have left the name unsynced. It must be durable
+                    // before that of the log.
+                    disk.sync_directory(&config.directory).await?;
+                }
+                found
+            }
             None if !find_logs(&disk, &config.directory).await?.is_empty() => {
                 return Err(MetadataStartError::corrupt(FILE_NAME, "it is missing"));
             }
             None => {
+                let restored = read_restored(&disk, &config.directory).await?;
+                if restored.is_some() {
+                    // The same holds for a restore that failed, and the identity that names its state.
+                    disk.sync_directory(&config.directory).await?;
+                }
                 let draws = runtime.random.fork_numbered("metadata incarnation", config.id.0);
                 let identity = Identity {
                     member: config.id,
                     incarnation: draws.next().max(1),
-                    origin: origin_of(read_restored(&disk, &config.directory).await?),
+                    origin: origin_of(restored),
                     ..Default::default()
                 };
                 disk.replace_file(&path, identity.to_bytes()).await?;

@@ -15,7 +15,7 @@ use crate::metadata::consensus::{
 use crate::metadata::durable::{LogFile, write_snapshot};
 use crate::metadata::store::{Command, Store, encode_group};
 use crate::metadata::{Expect, MetadataClient, MetadataError, MetadataStartError, WatchEvent};
-use crate::runtime::sim::{SimNode, World, WorldSettings};
+use crate::runtime::sim::{CrashBound, SimNode, SyncEvent, World, WorldSettings};
 use crate::runtime::{Runtime, real};
 
 const FOLDER: &str = "/data/metadata-group";
@@ -65,6 +65,38 @@ fn what_is_written_is_found_again() {
         assert_eq!(opened.restored.snapshot, mark);
         assert_eq!(opened.restored.entries, vec![entry(4, 5), entry(5, 5)]);
     });
+}
+
+/// Starts a member, and returns at the beginning of its `nth` sync or when it has started.
+async fn start_until_sync(world: &World, node: &SimNode, nth: u64) {
+    node.arm_trigger(SyncEvent::SyncBegun, nth);
+    let start = ReplicatedMetadata::start(node.runtime(), ReplicatedConfig::alone(Path::new("/d")));
+    tokio::select! {
+        biased;
+        () = world.trigger_fired() => {}
+        started = node.spawn("start", start) => drop(started.unwrap().unwrap()),
+    }
+    node.disarm_trigger();
+}
+
+/// A killed process leaves names that the next one finds, and that a power loss may still take back.
+#[test]
+fn a_first_start_outlives_a_kill_and_then_a_power_loss() {
+    const SYNCS: u64 = 10;
+    for seed in 0..SYNCS * SYNCS {
+        World::run(seed, WorldSettings::default(), |world| async move {
+            let node = world.create_node("n", "n");
+            start_until_sync(&world, &node, 1 + seed % SYNCS).await;
+            node.crash();
+            start_until_sync(&world, &node, 1 + seed / SYNCS).await;
+            let point = node.crash_point();
+            for state in point.states(CrashBound { deviations: 1, states: 100 }) {
+                node.crash();
+                node.mount(&point.surviving(&state));
+                start_until_sync(&world, &node, u64::MAX).await;
+            }
+        });
+    }
 }
 
 /// Cuts the power during the installation of a snapshot: either the old log or the new snapshot
