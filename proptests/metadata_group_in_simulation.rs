@@ -327,6 +327,54 @@ fn a_member_with_an_empty_disk_does_not_take_part() {
     });
 }
 
+/// Resets the connections of the leader of three members, after a crash or without one. Returns the
+/// newest term before, and the terms of the leaders within the shortest election timeout.
+fn leaders_after_a_reset(seed: u64, crashes: bool) -> (u64, Vec<u64>) {
+    World::run(seed, WorldSettings::default(), |world| async move {
+        let handles = Handles::default();
+        let start = |id: u64| {
+            let (node, handles) =
+                (world.create_node(&format!("meta-{id}"), &format!("meta-{id}")), handles.clone());
+            node.start(move |runtime| member(runtime, id, founders(3), handles));
+            (id, node)
+        };
+        let nodes: BTreeMap<u64, SimNode> = (1..=3).map(start).collect();
+        let leaders = || {
+            let handles = handles.lock();
+            let statuses = handles.iter().map(|(id, handle)| (*id, handle.status()));
+            let leading = statuses.filter(|(_, status)| status.role == Role::Leader);
+            leading.map(|(id, status)| (id, status.term)).collect::<Vec<_>>()
+        };
+        world.sleep(Duration::from_secs(5)).await;
+        let (leader, term) = leaders()[0];
+        for other in nodes.values().filter(|node| node.id() != nodes[&leader].id()) {
+            world.reset_streams(&nodes[&leader], other);
+        }
+        if crashes {
+            nodes[&leader].crash();
+            handles.lock().remove(&leader);
+        }
+        world.sleep(Duration::from_millis(350)).await;
+        (term, leaders().into_iter().map(|(_, term)| term).collect())
+    })
+}
+
+#[test]
+fn a_leader_whose_process_ends_is_replaced_before_the_election_timeout() {
+    let is_replaced = |seed: &u64| leaders_after_a_reset(*seed, true).1.len() == 1;
+    // Two members may split the vote.
+    let replaced = (0..20).filter(is_replaced).count();
+    assert!(replaced >= 16, "{replaced} of 20");
+}
+
+#[test]
+fn a_leader_outlives_its_connections() {
+    for seed in 0..20 {
+        let (before, after) = leaders_after_a_reset(seed, false);
+        assert_eq!(after, [before], "seed {seed}");
+    }
+}
+
 /// Changes that arrive together are written together. Each is answered, including the last one,
 /// which no other change follows.
 #[test]

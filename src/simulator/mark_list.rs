@@ -384,6 +384,7 @@ const GENERAL_MARKS: &[ListedMark] = &[
         "replicated::tests::an_installed_snapshot_is",
         "metadata: the beginning of a member's log was cut short",
     ),
+    seeds(100, "metadata: the connection to the leader broke"),
     unit("restore_tests::founders_begin", "metadata: the old disk of a member came back"),
     unit("replicated::tests::a_new_address_is", "metadata: the only member changed its address"),
     hard("as much data as the bound allows", "metadata: the store is full"),

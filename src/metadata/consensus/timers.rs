@@ -23,6 +23,8 @@ impl Default for TimerSettings {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Timers {
     settings: TimerSettings,
+    /// The start of the running election timeout, unless that was shortened already.
+    restarted_at: Option<Instant>,
     silent_at: Option<Instant>,
     campaign_at: Instant,
     heartbeat_at: Instant,
@@ -35,6 +37,7 @@ impl Timers {
     pub fn new(settings: TimerSettings, now: Instant, draw: u64) -> Self {
         let mut timers = Self {
             settings,
+            restarted_at: None,
             silent_at: None,
             campaign_at: now,
             heartbeat_at: now,
@@ -62,9 +65,18 @@ impl Timers {
     }
 
     fn restart_election(&mut self, now: Instant, draw: u64) {
-        let spread = u64::try_from(self.settings.election.as_nanos()).unwrap_or(u64::MAX).max(1);
+        self.restarted_at = Some(now);
         self.silent_at = Some(now + self.settings.election);
-        self.campaign_at = now + self.settings.election + Duration::from_nanos(draw % spread);
+        self.campaign_at = now + self.settings.election + below(self.settings.election, draw);
+    }
+
+    /// Shortens the running election timeout because the connection to the leader broke, as it does when
+    /// a process ends. A leader that lives is heard before it is over. `draw` is a new random number.
+    pub fn suspect_leader(&mut self, now: Instant, draw: u64) {
+        let Some(heard_at) = self.restarted_at.take() else { return };
+        let overdue_at = now.max(heard_at + self.settings.heartbeat * 3 / 2);
+        self.silent_at = self.silent_at.map(|at| at.min(overdue_at));
+        self.campaign_at = self.campaign_at.min(overdue_at + below(self.settings.heartbeat, draw));
     }
 
     /// Returns the time of the next event.
@@ -96,4 +108,9 @@ impl Timers {
         // The machine then restarts the timeout with a new random number.
         (self.campaign_at <= now).then_some(Event::ElectionTimeout)
     }
+}
+
+/// Returns a random duration below `limit`.
+fn below(limit: Duration, draw: u64) -> Duration {
+    Duration::from_nanos(draw % u64::try_from(limit.as_nanos()).unwrap_or(u64::MAX).max(1))
 }

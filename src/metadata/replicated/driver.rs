@@ -15,14 +15,15 @@ use super::applying::Results;
 use super::codec::message_to_wire;
 use super::identity::MemberIdentity;
 use super::peer::Peer;
+use super::request::Request;
 use super::shared::{Ended, Shared};
 use super::storage::Storage;
-use super::waiters::{ChangeAnswer, ReadAnswer, Waiter, Waiters, refused};
+use super::waiters::{Waiter, Waiters, refused};
 use crate::domain::Instant;
 use crate::invariant::states::Inside;
 use crate::metadata::MetadataError;
 use crate::metadata::consensus::{
-    Effect, Event, Index, Machine, MemberId, Membership, Message, Role, Timers, Write,
+    Effect, Event, Index, Machine, MemberId, Message, Role, Timers, Write,
 };
 use crate::metadata::durable::GROUP_BYTES;
 use crate::metadata::store::Command;
@@ -32,22 +33,6 @@ use crate::{in_state, reached};
 /// The maximum number of connections to members outside the known membership; the oldest one is
 /// closed for a new one.
 const UNKNOWN_PEERS_MAX: usize = 16;
-
-/// A request to the driver.
-pub(super) enum Request {
-    /// A message from another member, with its address.
-    Message { from: MemberId, address: String, message: Message },
-    /// The connection to a member broke.
-    Unreachable { member: MemberId },
-    /// A change of the store.
-    Change { command: Command, answer: ChangeAnswer, room: tokio::sync::OwnedSemaphorePermit },
-    /// Confirm that this member leads and has applied all earlier changes.
-    Read { answer: ReadAnswer },
-    /// Change the membership, if `base` is still the newest one.
-    Members { base: Option<Membership>, membership: Membership, answer: ReadAnswer },
-    /// Transfer leadership.
-    Transfer { to: MemberId },
-}
 
 pub(super) struct Driver {
     pub(super) runtime: Runtime,
@@ -155,15 +140,8 @@ impl Driver {
             waiter.fail(MetadataError::OutcomeUnknown(ended.reason.clone()));
         }
         // These requests were never attempted, so they certainly changed nothing.
-        let unavailable = || MetadataError::Unavailable(ended.reason.clone());
         for request in self.inbox.take_ready() {
-            match request {
-                Request::Change { answer, .. } => drop(answer.send(Err(unavailable()))),
-                Request::Read { answer } | Request::Members { answer, .. } => {
-                    drop(answer.send(Err(unavailable())));
-                }
-                _ => {}
-            }
+            request.refuse(MetadataError::Unavailable(ended.reason.clone()));
         }
     }
 
@@ -304,7 +282,13 @@ impl Driver {
                 self.connect_sender(from, address);
                 Event::Message { from, message }
             }
-            Request::Unreachable { member } => Event::Unreachable { member },
+            Request::Unreachable { member } => {
+                if self.machine.leader() == Some(member) {
+                    reached!("metadata: the connection to the leader broke");
+                    self.timers.suspect_leader(self.runtime.clock.now(), self.draws.next());
+                }
+                Event::Unreachable { member }
+            }
             Request::Read { answer } => {
                 Event::Read { ticket: self.waiters.enter(Waiter::Proof(answer)) }
             }
@@ -563,15 +547,7 @@ fn follow(state: &mut Option<Inside>, should: bool, enter: impl FnOnce() -> Insi
 
 /// Refuses a request that arrives before this member takes part in its group.
 fn turn_away(request: Request) {
-    let error = || MetadataError::NotLeader { leader: None };
-    match request {
-        Request::Change { answer, .. } => drop(answer.send(Err(error()))),
-        Request::Read { answer } | Request::Members { answer, .. } => {
-            drop(answer.send(Err(error())));
-        }
-        // Dropped, as if lost by the network.
-        Request::Message { .. } | Request::Unreachable { .. } | Request::Transfer { .. } => {}
-    }
+    request.refuse(MetadataError::NotLeader { leader: None });
 }
 
 fn is_nothing(write: &Write) -> bool {

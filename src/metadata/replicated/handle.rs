@@ -10,9 +10,10 @@ use bytes::Bytes;
 use tokio::sync::{Semaphore, oneshot};
 
 use super::ReplicatedConfig;
-use super::driver::{Beginning, Driver, Request};
+use super::driver::{Beginning, Driver};
 use super::identity::MemberIdentity;
 use super::migration::has_former;
+use super::request::Request;
 use super::service::{ConsensusService, MemberServer};
 use super::shared::{MemberStatus, Shared, Visible};
 use super::storage::Storage;

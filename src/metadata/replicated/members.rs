@@ -6,8 +6,8 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tonic::{Request as Call, Response, Status};
 
-use super::driver::Request;
 use super::handle::ReplicatedMetadata;
+use super::request::Request;
 use super::shared::MemberStatus;
 use crate::metadata::MetadataError;
 use crate::metadata::consensus::{MemberId, Membership, Role};

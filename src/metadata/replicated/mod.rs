@@ -11,6 +11,7 @@ mod members;
 mod migration;
 mod observer;
 mod peer;
+mod request;
 mod service;
 mod shared;
 mod snapshots;

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use tokio::sync::mpsc;
 
-use super::driver::Request;
+use super::request::Request;
 use crate::metadata::consensus::MemberId;
 use crate::reached;
 use crate::rpc::generated::consensus::Envelope;

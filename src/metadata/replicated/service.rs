@@ -6,8 +6,8 @@ use std::sync::Arc;
 use tonic::{Request as Call, Response, Status, Streaming};
 
 use super::codec::message_from_wire;
-use super::driver::Request;
 use super::identity::MemberIdentity;
+use super::request::Request;
 use super::shared::Shared;
 use crate::metadata::consensus::MemberId;
 use crate::reached;
