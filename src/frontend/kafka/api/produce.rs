@@ -27,7 +27,8 @@ const WRITERS_MAX: usize = 10_000;
 const TIMEOUT_MIN: Duration = Duration::from_secs(5);
 /// The memory of a pending partition besides its batch, in bytes.
 const PENDING_BYTES: usize = 256;
-/// The time for which batches behind a refused one count as sent before the client knew of it.
+/// The time for which batches behind a refused one count as sent before the client knew of it. It stands
+/// still while a request is appended, because the requests behind that one wait however early they were sent.
 const OVERTAKING_TIME: Duration = Duration::from_secs(2);
 /// The first versions that may use zstd, and that add a partition to a transaction by writing to it.
 const ZSTD_FROM: i16 = 7;
@@ -40,6 +41,8 @@ type Place = (u32, i32);
 struct Doubt {
     batch: BatchHeader,
     since: Instant,
+    /// [`Writers::idle`] at that time.
+    idle: Duration,
     /// The signal that the partition knows the producer; `None` once the batch has failed.
     known: Option<oneshot::Receiver<()>>,
 }
@@ -49,11 +52,22 @@ struct Doubt {
 pub(in crate::frontend::kafka) struct Writers {
     open: BTreeMap<TopicName, PartitionWriter>,
     doubts: BTreeMap<Place, Doubt>,
+    /// The total time between requests, and the end of the last request.
+    idle: Duration,
+    idle_since: Option<Instant>,
 }
 
 impl Writers {
     pub(in crate::frontend::kafka) fn forget_closed(&mut self) {
         self.open.retain(|_, writer| writer.is_open());
+    }
+
+    fn begin_request(&mut self, now: Instant) {
+        self.idle += self.idle_since.map_or(Duration::ZERO, |since| now.since(since));
+    }
+
+    fn end_request(&mut self, now: Instant) {
+        self.idle_since = Some(now);
     }
 
     async fn of(
@@ -85,23 +99,30 @@ impl Writers {
         if follows && let Some(known) = &mut doubt.known {
             match clock.timeout((doubt.since + TIMEOUT_MIN).since(clock.now()), known).await {
                 Ok(Ok(())) => follows = false,
-                Ok(Err(_)) => (doubt.since, doubt.known) = (clock.now(), None),
+                Ok(Err(_)) => (doubt.idle, doubt.known) = (self.idle, None),
                 Err(_) => return true,
             }
         }
-        let overtakes = follows && clock.now().since(doubt.since) < OVERTAKING_TIME;
+        let overtakes = follows && self.idle - doubt.idle < OVERTAKING_TIME;
         if !overtakes {
             self.doubts.remove(&place);
         }
         overtakes
     }
 
-    fn note(&mut self, place: Place, doubt: Doubt) {
+    fn note(
+        &mut self,
+        place: Place,
+        batch: BatchHeader,
+        known: Option<oneshot::Receiver<()>>,
+        now: Instant,
+    ) {
         if self.doubts.len() >= WRITERS_MAX {
             self.doubts.clear();
         }
-        let since = doubt.since;
-        self.doubts.entry(place).or_insert(doubt).since = since;
+        let (since, idle) = (now, self.idle);
+        let doubt = self.doubts.entry(place).or_insert(Doubt { batch, since, idle, known });
+        (doubt.since, doubt.idle) = (since, idle);
     }
 }
 
@@ -121,6 +142,8 @@ pub(super) struct Appended {
 }
 
 pub(super) async fn append(call: &Call, mut request: Request, writers: &mut Writers) -> Appended {
+    let clock = &call.runtime.clock;
+    writers.begin_request(clock.now());
     let (mut keys, mut sets) = (Vec::new(), Vec::new());
     for topic in &mut request.topic_data {
         let key = TopicKey::new(&topic.name, topic.topic_id);
@@ -136,7 +159,7 @@ pub(super) async fn append(call: &Call, mut request: Request, writers: &mut Writ
     };
     let id = request.transactional_id.as_deref();
     let mut transaction = Transaction { id, partitions: &partitions, found: None };
-    let (mut results, clock) = (Vec::with_capacity(keys.len()), &call.runtime.clock);
+    let mut results = Vec::with_capacity(keys.len());
     for (partition, (place, set)) in partitions.iter().zip(sets) {
         let header = BatchHeader::of_set(&set).unwrap_or_default();
         if writers.overtakes(place, &header, clock).await && partition.is_ok() {
@@ -148,7 +171,7 @@ pub(super) async fn append(call: &Call, mut request: Request, writers: &mut Writ
             Err(refusal) => Err(refusal.clone()),
         };
         if header.producer.is_some() && result.as_ref().is_err_and(is_transient) {
-            writers.note(place, Doubt { batch: header, since: clock.now(), known: None });
+            writers.note(place, header, None, clock.now());
         }
         results.push(result.map_err(|refusal| refusal.at(results.len())));
         if header.compression != Compression::None {
@@ -156,6 +179,7 @@ pub(super) async fn append(call: &Call, mut request: Request, writers: &mut Writ
             tokio::task::yield_now().await;
         }
     }
+    writers.end_request(clock.now());
     Appended { request, results }
 }
 
@@ -206,7 +230,7 @@ async fn write(
     let log_append_time = header.has_append_time.then_some(header.max_timestamp);
     let (outcome, known) = writer.write(&batch, id);
     if known.is_some() {
-        writers.note(place, Doubt { batch: header, since: call.runtime.clock.now(), known });
+        writers.note(place, header, known, call.runtime.clock.now());
     }
     Ok(Written { partition: partition.clone(), outcome, log_append_time })
 }
@@ -315,5 +339,32 @@ impl Appended {
             response.node_endpoints.push(NodeEndpoint { node_id, host, port, rack: None });
         }
         response
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::runtime::sim::{World, WorldSettings};
+
+    #[test]
+    fn batches_that_wait_for_a_slow_lookup_do_not_overtake_a_refused_one() {
+        World::run(1, WorldSettings::default(), |world| async move {
+            let clock = world.create_node("n", "n").runtime().clock;
+            let batch = |base_sequence| BatchHeader { base_sequence, ..BatchHeader::default() };
+            let (mut writers, place) = (Writers::default(), (0, 0));
+            writers.note(place, batch(0), None, clock.now());
+            writers.end_request(clock.now());
+            for sequence in 1..3 {
+                writers.begin_request(clock.now());
+                world.sleep(2 * OVERTAKING_TIME).await;
+                assert!(writers.overtakes(place, &batch(sequence), &clock).await);
+                writers.end_request(clock.now());
+            }
+            // By now the client may have sent the first batch to another leader.
+            world.sleep(2 * OVERTAKING_TIME).await;
+            writers.begin_request(clock.now());
+            assert!(!writers.overtakes(place, &batch(3), &clock).await);
+        });
     }
 }
