@@ -13,6 +13,9 @@ use seawall::simulator::workloads::{WorkloadClient, read_quiet_topic};
 
 use crate::support::{Stage, TOPIC, scenario_with};
 
+/// Topics in a run without `SEAWALL_TOPICS`. It ends before load balancing moves a bundle.
+const DEFAULT_COUNT: u64 = 300;
+
 fn sharing(plan: &mut Plan) {
     plan.formats = Formats::writing(FormatLevel::Seven);
     let sharing = SharingConfig { topic_sleep_time: Duration::ZERO, ..Default::default() };
@@ -24,27 +27,36 @@ fn brokers(stage: &Stage) -> Vec<Broker> {
     stage.cluster.nodes.iter().filter_map(|node| node.serving()?.broker().cloned()).collect()
 }
 
-/// Publishes a message to each topic and reads all that it has.
-async fn use_all(stage: &mut Stage, count: u64) {
+/// Publishes a message to each topic and reads all that it has. Returns the number of visits that were
+/// repeated because load balancing moved their bundle.
+async fn use_all(stage: &mut Stage, count: u64) -> u64 {
     let context = stage.context();
     let work = async move {
         let context = &context;
-        let one = |number| async move { read_quiet_topic(context, number).await.unwrap() };
-        stream::iter(0..count).for_each_concurrent(20, one).await;
+        let one = |number| async move {
+            let Err(error) = read_quiet_topic(context, number).await else { return 0 };
+            assert!(!error.is_violation && count > DEFAULT_COUNT, "{error}");
+            read_quiet_topic(context, number).await.unwrap();
+            1
+        };
+        let visits = stream::iter(0..count).map(one).buffer_unordered(20);
+        visits.fold(0, |sum, one| async move { sum + one }).await
     };
-    stage.client(work).await;
+    stage.client(work).await
 }
 
 /// P1, and nothing in metadata for each topic.
 #[test]
 fn many_topics_sleep_and_outlive_their_brokers() {
-    let count = std::env::var("SEAWALL_TOPICS").map_or(300, |count| count.parse().unwrap());
+    let count =
+        std::env::var("SEAWALL_TOPICS").map_or(DEFAULT_COUNT, |count| count.parse().unwrap());
     scenario_with(Topology::Cluster, sharing, move |mut stage| async move {
-        use_all(&mut stage, count).await;
+        let mut repeated = use_all(&mut stage, count).await;
         stage.pass(Duration::from_secs(20)).await;
         let asleep = brokers(&stage).into_iter().flat_map(|broker| broker.sleeping_topics());
         let sums = asleep.fold((0, 0), |sum, (_, one)| (sum.0 + one.topics, sum.1 + one.backlog));
-        assert_eq!(sums, (count, count));
+        assert_eq!(sums.0, count);
+        assert!((count..=count + repeated).contains(&sums.1), "backlog {}", sums.1);
         assert!(brokers(&stage).iter().all(|broker| broker.loaded_topics().is_empty()));
         stage.machine("broker-0").crash();
         stage.machine("broker-1").crash();
@@ -53,9 +65,10 @@ fn many_topics_sleep_and_outlive_their_brokers() {
             let listing = async move { broker.topics(&NamespaceName::public_default()).await };
             assert_eq!(stage.client(listing).await.unwrap().len() as u64, count);
         }
-        use_all(&mut stage, count).await;
+        repeated += use_all(&mut stage, count).await;
         let finding = quiet_topics_keep_all(&stage.history.lock());
-        assert_eq!((finding.violations, finding.compared), (Vec::new(), 2 * count));
+        assert_eq!(finding.violations, Vec::new());
+        assert!((2 * count..=2 * count + repeated).contains(&finding.compared));
         let metadata = stage.cluster.nodes[0].serving().unwrap().metadata();
         let keys = stage.client(async move { metadata.list("/", None, 1000).await }).await;
         assert!(keys.unwrap().len() < 250);

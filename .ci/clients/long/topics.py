@@ -97,6 +97,9 @@ def main(topics=1_000_000, bundles=4):
             node.stop()
             node.start()
         admin(cluster.nodes[0], "PUT", f"/admin/v2/namespaces/{NAMESPACE}", {"bundles": {"numBundles": bundles}})
+        # Without retention, busy topics lose their first message at the next trim.
+        forever = {"retentionTimeInMinutes": -1, "retentionSizeInMB": -1}
+        admin(cluster.nodes[0], "POST", f"/admin/v2/namespaces/{NAMESPACE}/retention", forever)
         began = time.monotonic()
         for first in range(0, topics, ROUND):
             for_each(cluster, publish, range(first, min(first + ROUND, topics)))
