@@ -85,6 +85,17 @@ def guilty(files, spans):
     return []
 
 
+def removed_arms(files, message, mutants):
+    """Returns the mutants that remove an arm of a match that is not exhaustive. The compiler's advice points to its end."""
+    if (message["code"] or {}).get("code") != "E0004":
+        return []
+    subject = next(span for span in message["spans"] if span["is_primary"])
+    advice = [span for child in message["children"] for span in child["spans"] if span["file_name"] == subject["file_name"]]
+    end = max(span["byte_end"] for span in [subject, *advice])
+    return [number for low, high, number in files[subject["file_name"]]["ranges"]
+            if subject["byte_end"] <= low and high <= end and mutants[number]["genre"] == "MatchArm"]
+
+
 def build_program(count=None, key=""):
     """Builds the program with all mutants, or with the first `count` in the random order of `key`. Returns the numbers of those
     that compile."""
@@ -113,7 +124,7 @@ def build_program(count=None, key=""):
         for message in (one.get("message") for one in messages):
             if not isinstance(message, dict) or message["level"] != "error" or not message["spans"]:
                 continue
-            blamed = guilty(laid["files"], message["spans"])
+            blamed = removed_arms(laid["files"], message, mutants) or guilty(laid["files"], message["spans"])
             new.update({number: message["message"] for number in blamed if number not in dropped})
             if not blamed:
                 unexplained.append(message["rendered"])

@@ -1,9 +1,9 @@
 //! `seawall standalone --secure`: TLS and access control with keys that are created at the first start.
 #![allow(clippy::disallowed_methods, reason = "creates the files that the node reads")]
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use std::{fs, io};
 
 use super::certificates::{create_authority, create_certificate};
 use super::files::{sync_name, write_private};
@@ -16,6 +16,9 @@ const ADMIN: &str = "admin";
 const CERTIFICATE: &str = "node";
 const TOKEN: &str = "admin.token";
 const REVOKED: &str = "revoked";
+/// The staging folder while its files are written, and once they are complete.
+const UNFINISHED: &str = "unfinished";
+const FINISHED: &str = "finished";
 const VALIDITY: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 
 /// The files that a client needs.
@@ -45,11 +48,8 @@ pub(super) fn secure(source: &mut Source) -> Result<Secured, String> {
     let folder = folder(source);
     let path = |name: &str| folder.join(name);
     let token = path(TOKEN);
-    let advertised = source.text("pulsar.advertised");
-    if !folder.exists() {
-        create_at_once(&folder, &advertised)?;
-    } else if !token.exists() {
-        create(&folder, &advertised)?;
+    if !token.exists() {
+        install(&folder, &source.text("pulsar.advertised"))?;
     }
     let authority = path("authority.pem");
     if !path(REVOKED).exists() {
@@ -71,15 +71,30 @@ pub(super) fn secure(source: &mut Source) -> Result<Secured, String> {
     Ok(Secured { authority, token })
 }
 
-/// Creates the folder with all its files or not at all, so that an interrupted start can be repeated.
-fn create_at_once(folder: &Path, advertised: &str) -> Result<(), String> {
-    let unfinished = folder.with_extension("new");
-    let failed = |error| format!("{}: {error}", unfinished.display());
-    if unfinished.exists() {
-        fs::remove_dir_all(&unfinished).map_err(failed)?;
+/// Creates the files in a staging folder and moves them into `folder`, the token last. A start that is
+/// interrupted can be repeated. Never replaces a file.
+fn install(folder: &Path, advertised: &str) -> Result<(), String> {
+    let failed = |error| format!("{}: {error}", folder.display());
+    let (unfinished, finished) = (folder.join(UNFINISHED), folder.join(FINISHED));
+    if !finished.join(TOKEN).exists() {
+        if unfinished.exists() {
+            fs::remove_dir_all(&unfinished).map_err(failed)?;
+        }
+        create(&unfinished, advertised)?;
+        fs::rename(&unfinished, &finished).map_err(failed)?;
     }
-    create(&unfinished, advertised)?;
-    fs::rename(&unfinished, folder).and_then(|()| sync_name(folder)).map_err(failed)
+    sync_name(&finished).and_then(|()| sync_name(folder)).map_err(failed)?;
+    let names = fs::read_dir(&finished).map_err(failed)?.map(|entry| Ok(entry?.file_name()));
+    let mut names = names.collect::<io::Result<Vec<_>>>().map_err(failed)?;
+    if let Some(taken) = names.iter().map(|name| folder.join(name)).find(|path| path.exists()) {
+        return Err(format!("{} exists, but {TOKEN} does not: move it away", taken.display()));
+    }
+    names.sort_by_key(|name| name == TOKEN);
+    for name in names {
+        let path = folder.join(&name);
+        fs::rename(finished.join(name), &path).and_then(|()| sync_name(&path)).map_err(failed)?;
+    }
+    fs::remove_dir(finished).map_err(failed)
 }
 
 fn create(folder: &Path, advertised: &str) -> Result<(), String> {
@@ -94,7 +109,6 @@ fn create(folder: &Path, advertised: &str) -> Result<(), String> {
     let secret = new_secret();
     write_private(&folder.join("token.key"), &secret)?;
     let token = sign(&SigningKey::parse(&secret)?, None, ADMIN, None, None)?;
-    // Written last: it shows that all files are there.
     write_private(&folder.join(TOKEN), token.as_bytes())
 }
 
@@ -103,13 +117,41 @@ mod tests {
     use super::*;
     use crate::runtime::real::own_process;
 
+    fn with_folder(name: &str, test: impl FnOnce(&Path)) {
+        let folder = std::env::temp_dir().join(format!("seawall-{name}-{}", own_process()));
+        test(&folder);
+        fs::remove_dir_all(folder).unwrap();
+    }
+
     #[test]
     fn an_interrupted_creation_is_repeated() {
-        let data = std::env::temp_dir().join(format!("seawall-secure-{}", own_process()));
-        let (folder, unfinished) = (data.join("security"), data.join("security.new"));
-        create_authority(&unfinished).unwrap();
-        create_at_once(&folder, "").unwrap();
-        assert!(folder.join(TOKEN).exists() && !unfinished.exists());
-        fs::remove_dir_all(data).unwrap();
+        with_folder("secure-creation", |folder| {
+            create_authority(&folder.join(UNFINISHED)).unwrap();
+            install(folder, "").unwrap();
+            assert!(folder.join(TOKEN).exists() && !folder.join(UNFINISHED).exists());
+        });
+    }
+
+    #[test]
+    fn an_interrupted_move_is_continued() {
+        with_folder("secure-move", |folder| {
+            let finished = folder.join(FINISHED);
+            create(&finished, "").unwrap();
+            let token = fs::read(finished.join(TOKEN)).unwrap();
+            fs::rename(finished.join("token.key"), folder.join("token.key")).unwrap();
+            install(folder, "").unwrap();
+            assert_eq!(fs::read(folder.join(TOKEN)).unwrap(), token);
+            assert!(folder.join("authority.pem").exists() && !finished.exists());
+        });
+    }
+
+    #[test]
+    fn an_existing_authority_is_not_replaced() {
+        with_folder("secure-existing", |folder| {
+            let authority = create_authority(folder).unwrap();
+            let before = fs::read(&authority).unwrap();
+            assert!(install(folder, "").unwrap_err().contains("move it away"));
+            assert_eq!(fs::read(authority).unwrap(), before);
+        });
     }
 }

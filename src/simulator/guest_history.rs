@@ -83,7 +83,7 @@ impl GuestHistory {
             match event {
                 WatchEvent::Put { key, value } if key.starts_with(BROKERS_PREFIX) => {
                     let Ok(record) = BrokerRecord::decode(&value.value) else { continue };
-                    let broker = record.addresses.pulsar.trim_start_matches("pulsar://");
+                    let broker = record.addresses.pulsar_address();
                     for lapse in self.lapses.iter_mut().filter(|lapse| lapse.broker == broker) {
                         lapse.during.end = lapse.during.end.min(now);
                     }

@@ -15,9 +15,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 
-use super::entry_buffer::EntryBuffer;
 use super::outage::{
     OUTAGE_LEDGERS_MIN, Outage, RETRY_PAUSE_MAX, RETRY_PAUSE_MIN, STORAGE_WAIT_MAX,
 };
@@ -26,6 +25,10 @@ use crate::broker::entry_header::EntryHeader;
 use crate::broker::messages::{ProducerKey, Publish, PublishError, PublishOutcome};
 use crate::domain::{EntryAttributes, EntryId, FormatLevel, Instant, LedgerId, Position, WallTime};
 use crate::{invariant, reached};
+
+/// Entries of one turn share allocations of this size, so an entry kept for long retains no more
+/// memory than this.
+const SHARED_BYTES_MAX: usize = 64 * 1024;
 
 #[derive(Clone, Debug)]
 pub struct MachineLimits {
@@ -226,7 +229,7 @@ impl Machine {
     /// Accepts or refuses entries. `wall` is the broker time written to their headers.
     pub fn append(&mut self, entries: Vec<NewEntry>, wall: WallTime) {
         let level = self.level;
-        let mut memory = EntryBuffer::default();
+        let mut memory = BytesMut::new();
         let mut left: usize = entries.iter().map(stored_bytes).sum();
         for mut entry in entries {
             let stored = stored_bytes(&entry);
@@ -240,7 +243,9 @@ impl Machine {
                 self.queue.push_back(Pending::new(entry));
                 continue;
             }
-            let buffer = memory.reserve(stored, left);
+            if memory.capacity() < stored {
+                memory = BytesMut::with_capacity(left.min(SHARED_BYTES_MAX).max(stored));
+            }
             left -= stored;
             let header = EntryHeader {
                 is_batch: entry.publish.is_batch,
@@ -250,7 +255,7 @@ impl Machine {
                 publish_time: entry.publish.publish_time,
                 attributes: entry.publish.attributes,
             };
-            let payload = header.store_in(buffer, &entry.publish.client_bytes, level);
+            let payload = header.store_in(&mut memory, &entry.publish.client_bytes, level);
             self.queue.push_back(Pending {
                 number: self.next_number,
                 first_index: self.next_index,

@@ -10,7 +10,6 @@ mod compacted;
 mod compaction;
 pub(in crate::broker) mod compare_and_set;
 mod deleted;
-mod entry_buffer;
 mod error;
 mod expiry;
 mod handle;

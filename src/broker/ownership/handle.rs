@@ -344,8 +344,7 @@ impl Ownership {
             }
             probes.insert(owner, now);
         }
-        let address = broker.addresses.pulsar.trim_start_matches("pulsar://");
-        let connecting = self.runtime.network.connect(address);
+        let connecting = self.runtime.network.connect(broker.addresses.pulsar_address());
         match self.runtime.clock.timeout(PROBE_LIMIT, connecting).await {
             Ok(Err(error)) => error.kind() == std::io::ErrorKind::ConnectionRefused,
             Ok(Ok(_)) | Err(_) => false,

@@ -76,6 +76,11 @@ pub struct BrokerAddresses {
 }
 
 impl BrokerAddresses {
+    /// Returns `host:port` of the Pulsar port without TLS.
+    pub fn pulsar_address(&self) -> &str {
+        self.pulsar.trim_start_matches("pulsar://")
+    }
+
     /// Returns whether clients know the broker by this `host:port`, with or without TLS.
     pub fn has_pulsar_address(&self, address: &str) -> bool {
         let urls = [Some(&self.pulsar), self.pulsar_tls.as_ref()];

@@ -162,10 +162,12 @@ impl Driver {
                 biased;
                 () = self.stop.triggered() => return Ok(()),
                 done = &mut introducing => return done,
-                requests = self.inbox.take_all(), if has_others => match requests {
-                    Some(requests) => requests.into_iter().for_each(turn_away),
-                    None => return Ok(()),
-                },
+                requests = self.inbox.take_all(), if has_others => {
+                    let Some(requests) = requests else { return Ok(()) };
+                    for request in requests {
+                        request.refuse(MetadataError::NotLeader { leader: None });
+                    }
+                }
             }
         }
     }
@@ -543,11 +545,6 @@ fn follow(state: &mut Option<Inside>, should: bool, enter: impl FnOnce() -> Insi
         (true, false) => *state = None,
         _ => {}
     }
-}
-
-/// Refuses a request that arrives before this member takes part in its group.
-fn turn_away(request: Request) {
-    request.refuse(MetadataError::NotLeader { leader: None });
 }
 
 fn is_nothing(write: &Write) -> bool {
