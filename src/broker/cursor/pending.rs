@@ -176,18 +176,16 @@ impl Pending {
     /// Returns what is left of an entry's open messages: `None` if nothing is pending there, an empty set
     /// if everything is.
     pub(super) fn left(&self, position: Position) -> Option<Vec<u64>> {
-        if let Some((_, up_to, part)) = &self.cumulative {
-            if position < *up_to {
-                return Some(Vec::new());
-            }
-            if position == *up_to {
-                return Some(part.left.clone());
-            }
-        }
+        let cumulative = match &self.cumulative {
+            Some((_, up_to, _)) if position < *up_to => return Some(Vec::new()),
+            Some((_, up_to, part)) if position == *up_to => Some(part),
+            _ => None,
+        };
         let first = (position, TransactionId::new(0, 0));
-        let mut parts = self.entries.range(first..).take_while(|((at, _), _)| *at == position);
-        let (_, part) = parts.next()?;
-        let combine = |left: Vec<u64>, (_, part): (_, &Part)| {
+        let same = self.entries.range(first..).take_while(|((at, _), _)| *at == position);
+        let mut parts = same.map(|(_, part)| part).chain(cumulative);
+        let part = parts.next()?;
+        let combine = |left: Vec<u64>, part: &Part| {
             left.iter().zip(&part.left).map(|(one, two)| one & two).collect()
         };
         Some(parts.fold(part.left.clone(), combine))
@@ -300,6 +298,14 @@ mod tests {
         let acked = state.acknowledge_in(&chain(), TransactionId::new(0, id), kind, vec![ack]);
         assert!(matches!(acked, Ok(true) | Err(AckError::Conflict(_))));
         acked.is_ok()
+    }
+
+    #[test]
+    fn a_cumulative_and_an_individual_part_are_both_held_back() {
+        let mut state = CursorState::new(Position::new(AT.ledger, EntryId::NONE));
+        assert!(ack(&mut state, 1, AckType::Individual, 0b011, 3));
+        assert!(ack(&mut state, 2, AckType::Cumulative, 0b110, 3));
+        assert_eq!(state.entry_state(AT), EntryState::Partly(vec![0b010]));
     }
 
     #[test]
