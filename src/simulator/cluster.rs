@@ -231,6 +231,16 @@ impl ClusterNode {
         self.slot.lock().stop.trigger();
     }
 
+    /// Returns the node's data directory.
+    pub fn data(&self) -> &Path {
+        &self.config.data
+    }
+
+    /// Returns whether the node has replaced a member of the metadata group.
+    pub fn has_joined_later(&self) -> bool {
+        self.member_id().is_some() && self.config.metadata.founders.is_empty()
+    }
+
     /// Returns the node's id in the metadata group.
     pub fn member_id(&self) -> Option<u64> {
         Some(self.config.metadata.member).filter(|id| *id > 0)

@@ -49,6 +49,7 @@ mod own_thread;
 pub mod page;
 /// Everything drawn from a seed.
 pub mod plan;
+mod probes;
 /// Sets of faults that a run may have.
 pub mod profile;
 /// Promises of nodes about their own disks, checked after power losses.

@@ -55,6 +55,8 @@ const MAINTENANCE_PERCENT: u64 = 20;
 const TIGHT_PERCENT: u64 = 15;
 /// Share of seeds that end with the checks of an unused cluster.
 const TEARDOWN_PERCENT: u64 = 35;
+/// Share of swarm seeds that end with probes.
+const PROBES_PERCENT: u64 = 35;
 /// Share of the seeds without newer features whose nodes have an older format level.
 const OLD_LEVEL_PERCENT: u64 = 30;
 /// Share of runs over HTTP/2 whose nodes use TLS.
@@ -163,6 +165,8 @@ pub struct Plan {
     pub is_tight: bool,
     /// True if the run ends with the checks of an unused cluster.
     pub has_teardown: bool,
+    /// True if the run ends with requests that are compared with exact models.
+    pub has_probes: bool,
     /// Time without registration after which a bookie counts as lost.
     pub lost_bookie_grace: Duration,
     /// Time after which an open ledger of a lost bookie is fenced.
@@ -267,6 +271,8 @@ impl Plan {
         {
             plan.old_level = None;
         }
+        // Older formats have no transactions.
+        plan.has_probes &= plan.old_level.is_none();
         if spec.topology == Topology::Loaded {
             plan.safety_phase -= plan.lull;
             plan.lull = Duration::ZERO;
@@ -388,6 +394,9 @@ impl Plan {
             topic_pending_max: draw.pick("pending", &[PENDING_FEW, 1000, 1000]),
             is_tight: is_rough && draw.chance("tight", TIGHT_PERCENT),
             has_teardown: topology != Topology::Loaded && draw.chance("teardown", TEARDOWN_PERCENT),
+            has_probes: topology == Topology::Swarm
+                && spec.versions.are_newest()
+                && draw.chance("probes", PROBES_PERCENT),
             lost_bookie_grace: Duration::from_secs(draw.pick("lost grace", &[1, 5, 20])),
             open_tail_grace: Duration::from_secs(draw.pick("tail grace", &[1, 10])),
             metadata_log_bytes: draw.pick("metadata log", &[8 * 1024, 64 * 1024, 16 * 1024 * 1024]),
@@ -449,6 +458,7 @@ impl Plan {
         "maintenance",
         "tight",
         "teardown",
+        "probes",
         "failover",
         "sharing",
         "tls",
@@ -486,6 +496,7 @@ impl Plan {
             ("maintenance", self.workloads.contains(&Workload::Maintenance).to_string()),
             ("tight", self.is_tight.to_string()),
             ("teardown", self.has_teardown.to_string()),
+            ("probes", self.has_probes.to_string()),
             ("failover", self.fails_over.to_string()),
             ("sharing", self.sharing.is_some().to_string()),
             ("tls", self.has_tls().to_string()),

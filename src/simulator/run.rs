@@ -33,9 +33,9 @@ const COMPACTION_THRESHOLD: u64 = 1000;
 const OPERATOR_LIMIT: Duration = Duration::from_secs(120);
 
 /// A simulated world as the stage of a run.
-struct SimStage {
-    world: World,
-    cluster: Cluster,
+pub(super) struct SimStage {
+    pub(super) world: World,
+    pub(super) cluster: Cluster,
     producer_machine: SimNode,
     consumer_machine: SimNode,
     history: SharedHistory,
@@ -68,7 +68,7 @@ impl SimStage {
         })
     }
 
-    fn state_with_nodes(&self) -> Option<Ready<Result<ClusterState, String>>> {
+    pub(super) fn state_with_nodes(&self) -> Option<Ready<Result<ClusterState, String>>> {
         Some(ready(Ok(ClusterState { nodes: self.serving(), ..self.cluster_state()? })))
     }
 
@@ -133,8 +133,8 @@ impl Stage for SimStage {
     }
 }
 
-struct Run {
-    clients: Clients<SimStage>,
+pub(super) struct Run {
+    pub(super) clients: Clients<SimStage>,
     /// Changes versions of nodes during the fault phase.
     operator: Option<Operator>,
 }
@@ -197,6 +197,11 @@ pub(super) async fn run(world: World, plan: Arc<Plan>, history: SharedHistory) -
     run.phase("checks");
     run.check(&mut outcome).await;
     outcome.gave_up = run.clients.stage.cluster.gave_up;
+    let is_sound = outcome.findings.iter().all(|finding| finding.violations.is_empty());
+    if run.clients.plan.has_probes && is_sound {
+        run.phase("probes");
+        run.probe(&mut outcome).await;
+    }
     outcome
 }
 
@@ -332,7 +337,11 @@ impl Run {
     }
 
     /// Runs a checker whose subject a run may lack, such as a log of a bundle or an open ledger.
-    async fn check_if_applicable(&mut self, checker: &'static StateChecker, outcome: &mut Outcome) {
+    pub(super) async fn check_if_applicable(
+        &mut self,
+        checker: &'static StateChecker,
+        outcome: &mut Outcome,
+    ) {
         let finding = self.clients.check_state(checker, SimStage::state_with_nodes).await;
         let is_news = finding.compared > 0 || !finding.violations.is_empty();
         outcome.findings.extend(is_news.then_some(finding));

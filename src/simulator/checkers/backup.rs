@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::cluster_state::ClusterState;
+use super::cluster_state::{ClusterState, Failure};
 use crate::ledger::{LEDGER_IDS, LedgerRecord};
 use crate::metadata::{
     Metadata, Pages, ReplicatedConfig, ReplicatedMetadata, Versioned, back_up, restore,
@@ -15,8 +15,6 @@ use crate::metadata::{
 
 /// The records that say where messages are. None of them belongs to a session.
 const PREFIXES: [&str; 4] = [LedgerRecord::PREFIX, "/topics/", "/cursors/", "/logs/"];
-
-type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 async fn records(metadata: &Metadata) -> Result<BTreeMap<String, Versioned>, Failure> {
     let mut records = BTreeMap::new();

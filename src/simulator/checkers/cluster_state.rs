@@ -32,15 +32,28 @@ impl ClusterState {
     /// Returns a topic from the broker that serves it.
     pub(super) async fn topic(&self, topic: &str) -> Result<Topic, String> {
         let name = TopicName::parse(topic).map_err(|error| error.to_string())?;
+        self.load(&name, false).await
+    }
+
+    /// Returns the same for a topic that may have to be created.
+    pub async fn load(&self, name: &TopicName, create: bool) -> Result<Topic, String> {
         let mut errors = Vec::new();
         for broker in self.nodes.iter().filter_map(|node| node.broker()) {
-            match broker.topic(&name, false).await {
+            match broker.topic(name, create).await {
                 Ok(topic) => return Ok(topic),
                 Err(error) => errors.push(error.to_string()),
             }
         }
-        Err(format!("no broker serves {topic}: {errors:?}"))
+        Err(format!("no broker serves {name}: {errors:?}"))
     }
+}
+
+/// The reason why a check of a running cluster has not passed: a failed request or a wrong answer.
+pub type Failure = Box<dyn std::error::Error + Send + Sync>;
+
+/// Fails with a description unless a condition holds.
+pub fn ensure(holds: bool, detail: impl FnOnce() -> String) -> Result<(), Failure> {
+    if holds { Ok(()) } else { Err(detail().into()) }
 }
 
 /// A bookie and a client to read its copies, in this process or another.

@@ -62,10 +62,10 @@ impl Finding {
     }
 
     /// Adds the number of facts compared, or a violation.
-    pub(super) fn with(mut self, result: Result<u64, String>) -> Self {
+    pub(super) fn with(mut self, result: Result<u64, impl ToString>) -> Self {
         match result {
             Ok(compared) => self.compared += compared,
-            Err(detail) => self.broken(detail),
+            Err(detail) => self.broken(detail.to_string()),
         }
         self
     }

@@ -23,6 +23,7 @@ mod equal_states;
 mod exclusive_access;
 mod expiry;
 mod finding;
+mod followers;
 mod full_replication;
 mod kafka_groups;
 mod kafka_log;
@@ -34,6 +35,7 @@ mod ledger_rules;
 mod linearizable_registers;
 mod log_matching;
 mod member_rules;
+mod metadata_answers;
 mod no_acknowledged_loss;
 mod no_ghost;
 mod no_phantom;
@@ -42,11 +44,13 @@ mod numbered_stream;
 mod one_active;
 mod one_holder;
 mod order;
+mod owners_agree;
 mod permitted;
 mod poison;
 mod protocol;
 mod record_rules;
 mod redeliveries;
+mod repair_ends;
 mod replicas;
 mod revisions;
 mod schema_versions;
@@ -74,7 +78,7 @@ use futures_util::future::BoxFuture;
 
 use super::history::History;
 pub use bundle_logs::quiet_topics_keep_all;
-pub use cluster_state::{ClusterState, Holder, holder};
+pub use cluster_state::{ClusterState, Failure, Holder, ensure, holder};
 pub use finding::{Finding, Violation};
 pub use full_replication::full_replication;
 pub use single_writer::{BEHIND_ITS_END, final_chain, served_chain};
@@ -389,10 +393,7 @@ pub const TEARDOWN: &[StateChecker] = &[
         check_limit: Duration::from_secs(60),
         pause: Duration::from_secs(1),
         check: |state, finding| {
-            Box::pin(async move {
-                let compared = backup::backup_is_complete(&state).await;
-                finding.with(compared.map_err(|error| error.to_string()))
-            })
+            Box::pin(async move { finding.with(backup::backup_is_complete(&state).await) })
         },
     },
     StateChecker {
@@ -429,6 +430,58 @@ pub const TEARDOWN: &[StateChecker] = &[
         pause: Duration::from_secs(1),
         check: |state, finding| {
             Box::pin(async move { finding.with(effects::deleted_topics_are_gone(&state).await) })
+        },
+    },
+];
+
+/// The checkers that run before the probes.
+pub const HEALED: &[StateChecker] = &[
+    StateChecker {
+        name: "repair_ends",
+        promise: "P1",
+        task: "look for unfinished repairs",
+        since: "all clients disconnected",
+        limit: Duration::from_secs(120),
+        check_limit: Duration::from_secs(120),
+        pause: Duration::from_secs(1),
+        check: |state, finding| {
+            Box::pin(async move { finding.with(repair_ends::repair_ends(&state).await) })
+        },
+    },
+    StateChecker {
+        name: "owners_agree",
+        promise: "P5",
+        task: "ask for owners",
+        since: "all clients disconnected",
+        limit: Duration::from_secs(20),
+        check_limit: Duration::from_secs(120),
+        pause: Duration::from_secs(1),
+        check: |state, finding| {
+            Box::pin(async move { finding.with(owners_agree::owners_agree(&state).await) })
+        },
+    },
+    StateChecker {
+        name: "metadata_answers",
+        promise: "P2",
+        task: "ask metadata",
+        since: "all clients disconnected",
+        limit: Duration::from_secs(10),
+        check_limit: Duration::from_secs(120),
+        pause: Duration::from_secs(1),
+        check: |state, finding| {
+            Box::pin(async move { finding.with(metadata_answers::metadata_answers(&state).await) })
+        },
+    },
+    StateChecker {
+        name: "followers_wake",
+        promise: "P6",
+        task: "follow a ledger",
+        since: "all clients disconnected",
+        limit: Duration::from_secs(30),
+        check_limit: Duration::from_secs(120),
+        pause: Duration::from_secs(1),
+        check: |state, finding| {
+            Box::pin(async move { finding.with(followers::followers_wake(&state).await) })
         },
     },
 ];

@@ -12,8 +12,9 @@ use crate::runtime::Random;
 use crate::runtime::sim::{CrashPoint, SimNode, Surviving, World};
 
 const JOURNAL: &str = ".journal";
+const ENTRIES: &str = ".entries";
 /// The ends of the names of a bookie's files. Each kind is damaged once.
-const KINDS: [&str; 5] = [JOURNAL, ".entries", ".facts", "checkpoint", "cookie"];
+const KINDS: [&str; 5] = [JOURNAL, ENTRIES, ".facts", "checkpoint", "cookie"];
 /// Entries that only the journal holds, in one group each.
 const NEWEST: i64 = 3;
 /// The alignment of journal groups, and the bytes at the start of a group with an entry that are no padding.
@@ -21,6 +22,8 @@ const PAGE_BYTES: u64 = 4096;
 const USED_BYTES: u64 = 80;
 /// Time after which a bookie can tell damage to its last write from a write that a power loss tore.
 const REST: Duration = Duration::from_secs(1);
+/// Time in which the scrubber begins and ends its first round.
+const SCRUB_TIME: Duration = Duration::from_secs(90);
 
 /// Lets a bookie go on from this moment, and then starts it with several kinds of damage. Returns the
 /// number of promises checked, or a description of the one that does not hold.
@@ -45,8 +48,10 @@ pub(super) async fn damage_is_noticed(
         if random.chance(0.5) {
             machine.break_indexes(|_| true);
         }
-        let held = match Bookie::start(machine.runtime(), config.clone(), Arc::new(AllExist)).await
-        {
+        let scrub_bytes_per_second = if kind == ENTRIES { u64::from(u32::MAX) } else { 0 };
+        let config = BookieConfig { scrub_bytes_per_second, ..config.clone() };
+        let held = match Bookie::start(machine.runtime(), config, Arc::new(AllExist)).await {
+            Ok(bookie) if kind == ENTRIES => is_scrubbed(&machine, &bookie, &promises).await,
             Ok(bookie) => promises.hold(&bookie).await,
             Err(_) => Ok(1),
         };
@@ -54,6 +59,24 @@ pub(super) async fn damage_is_noticed(
         compared += held.map_err(|what| format!("a bookie starts {damage}, and {what}"))?;
     }
     Ok(compared)
+}
+
+/// Checks that a bookie reports every damaged ledger for repair before a client reads it.
+async fn is_scrubbed(
+    machine: &SimNode,
+    bookie: &Bookie,
+    promises: &BookiePromises,
+) -> Result<u64, String> {
+    machine.runtime().clock.sleep(SCRUB_TIME).await;
+    let (found, reported) = (bookie.stats().corrupt_found, bookie.take_damaged());
+    let compared = promises.hold(bookie).await?;
+    let later = bookie.take_damaged();
+    if found > 0 && reported.is_empty() || later.iter().any(|one| !reported.contains(one)) {
+        return Err(format!(
+            "it finds {found} damaged copies and reports {reported:?}, then {later:?}"
+        ));
+    }
+    Ok(compared + 1)
 }
 
 pub(super) fn all_kept(point: &CrashPoint) -> Surviving {
@@ -81,7 +104,15 @@ async fn work(
         promises.take(&BookieFact::Added { ledger, entries: vec![entry], recovery: false });
     }
     runtime.clock.sleep(REST).await;
-    Ok(())
+    let stats = bookie.stats();
+    let bytes = NEWEST as u64 * probe(ledger, EntryId::FIRST).payload.len() as u64;
+    let syncs: u64 = stats.journals.iter().map(|journal| journal.syncs).sum();
+    match (stats.entries_added, stats.bytes_added) == (NEWEST as u64, bytes)
+        && syncs >= NEWEST as u64
+    {
+        true => Ok(()),
+        false => Err(format!("it counts {NEWEST} adds as {stats:?}")),
+    }
 }
 
 /// Damages files of one kind, and describes how. Returns `None` if there are none.

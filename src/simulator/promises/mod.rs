@@ -74,12 +74,13 @@ struct Written {
     /// Time of the next moment; `None` before the first fault.
     next_at: Option<Duration>,
     last_at: Duration,
+    has_ended: bool,
 }
 
 impl Written {
     /// Returns whether the disk is to be copied at a promise given now, and plans the next moment.
     fn is_due(&mut self, now: Duration, is_rare: bool, random: impl Fn(u64) -> u64) -> bool {
-        let Some(next_at) = self.next_at else { return false };
+        let Some(next_at) = self.next_at.filter(|_| !self.has_ended) else { return false };
         if is_rare && self.rare_moments < RARE_MOMENTS_MAX {
             self.rare_moments += 1;
             return true;
@@ -118,6 +119,11 @@ impl NodePromises {
         self.0.lock().next_at = Some(now);
     }
 
+    /// Lets no further disks be copied.
+    pub fn end(&self) {
+        self.0.lock().has_ended = true;
+    }
+
     /// Lets the disk of a node be copied at the beginning of its syncs.
     pub fn watch_syncs(&self, machine: &SimNode, seed: u64) {
         let (promises, node) = (self.clone(), machine.id());
@@ -125,7 +131,9 @@ impl NodePromises {
             if event == CrashEvent::SyncBegun {
                 let mut written = promises.0.lock();
                 let facts = written.facts.len();
-                written.syncs.offer(seed, kind, || Moment { point: point(), facts, node });
+                if !written.has_ended {
+                    written.syncs.offer(seed, kind, || Moment { point: point(), facts, node });
+                }
             }
         });
     }

@@ -15,13 +15,18 @@ use crate::bookie::inspect::{self, JournalRecord};
 use crate::bookie::{Bookie, BookieConfig, LedgerDirectory, LedgerPresence};
 use crate::domain::{AddError, BookieId, CreatorToken, EntryId, LedgerId};
 use crate::runtime::sim::{CrashPoint, SimNode, World};
-use crate::runtime::{Disk, DiskResult};
+use crate::runtime::{Disk, DiskResult, IndexChange};
+use crate::simulator::checkers::{Failure, ensure};
 
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
 /// Checkpoint intervals within which all journal files must be settled. Each settles at least one.
 const INTERVALS_MAX: u32 = 300;
-
-type Failure = Box<dyn std::error::Error + Send + Sync>;
+/// A key of the index that no bookie uses.
+const CANARY: &[u8] = b"~canary";
+/// More than an entry takes in an entry log beside its payload.
+const RECORD_BYTES: u64 = 128;
+/// No full entry log has a smaller part in use after a collection. Half of what bookies compact at.
+const USED_PERCENT_MIN: u64 = 10;
 
 /// A list of ledgers from which these are deleted.
 struct Deleted(BTreeSet<LedgerId>);
@@ -50,13 +55,15 @@ pub(super) async fn upkeep_keeps_promises(
     machine.crash();
     compared += files_list_entries(&machine.runtime().disk, &config, &promises).await?;
 
+    compared += index_is_kept(&machine, &config).await?;
     add_directories(&machine.runtime().disk, &mut config).await?;
     let bookie = start(&machine, &config).await?;
     // Entries of ledgers that were deleted earlier are not copied, but wait for this.
     bookie.collect_garbage(&AllExist).await;
     settle(&machine, &bookie).await?;
-    let half = promises.creators().keys().copied().step_by(2).collect();
-    delete(&bookie, half, &mut promises).await;
+    let half: BTreeSet<_> = promises.creators().keys().copied().step_by(2).collect();
+    delete(&bookie, half.clone(), &mut promises).await;
+    compared += logs_are_compacted(&machine.runtime().disk, &config, &half).await?;
     machine.power_loss();
     let bookie = start(&machine, &config).await?;
     compared += promises.hold(&bookie).await?;
@@ -71,7 +78,47 @@ pub(super) async fn upkeep_keeps_promises(
             return Err(format!("all ledgers are deleted, but it keeps {logs:?}").into());
         }
     }
+    let found = (bookie.stats().corrupt_found, bookie.take_damaged());
+    ensure(found.0 == 0, || format!("it reports damage on a sound disk: {found:?}"))?;
     machine.crash();
+    Ok(compared)
+}
+
+/// Checks that a start after an orderly stop uses its index. Making it again takes time in proportion to all
+/// data, and hides every bug that spoils it.
+async fn index_is_kept(machine: &SimNode, config: &BookieConfig) -> Result<u64, Failure> {
+    let folder = config.ledger_directory.join("index");
+    let index = machine.runtime().indexes.open(&folder).await?;
+    index.apply(vec![IndexChange::Put { key: Bytes::from_static(CANARY), value: Bytes::new() }])?;
+    index.flush().await?;
+    drop(index);
+    machine.crash();
+    start(machine, config).await?.stop().await;
+    machine.crash();
+    let is_kept = machine.runtime().indexes.open(&folder).await?.get(CANARY)?.is_some();
+    machine.crash();
+    ensure(is_kept, || "it makes its index again after an orderly stop".to_owned())?;
+    Ok(1)
+}
+
+/// Checks that no entry log, except the newest of a directory, is kept for a few of its entries.
+async fn logs_are_compacted(
+    disk: &Disk,
+    config: &BookieConfig,
+    deleted: &BTreeSet<LedgerId>,
+) -> Result<u64, Failure> {
+    let mut compared = 0;
+    for folder in config.ledger_directories() {
+        for file in inspect::entry_logs(disk, &folder).await?.iter().rev().skip(1) {
+            let entries = inspect::entry_log_entries(disk, &folder, file.id).await?.entries;
+            let kept = entries.iter().filter(|entry| !deleted.contains(&entry.ledger));
+            let used: u64 = kept.map(|entry| entry.payload_bytes + RECORD_BYTES).sum();
+            ensure(used * 100 >= file.length * USED_PERCENT_MIN, || {
+                format!("it keeps the {} bytes of {} for {used}", file.length, file.name)
+            })?;
+            compared += 1;
+        }
+    }
     Ok(compared)
 }
 

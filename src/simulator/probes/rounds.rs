@@ -1,0 +1,127 @@
+//! The last phase of a run with probes: rounds of requests, failures of nodes between them, and the restore
+//! of a backup of metadata.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::join;
+
+use super::stream::StreamProbe;
+use super::subscription::SubscriptionProbe;
+use super::{Probing, ROUND_LIMIT, Round};
+use crate::metadata::{ReplicatedConfig, back_up, restore};
+use crate::runtime::Random;
+use crate::simulator::checkers::{ClusterState, Failure, HEALED};
+use crate::simulator::clients::{Machine, Outcome, SETUP_LIMIT, Stage, TICK};
+use crate::simulator::cluster::ClusterNode;
+use crate::simulator::plan::FaultKind;
+use crate::simulator::run::Run;
+
+type Probes = (Probing<SubscriptionProbe>, Probing<StreamProbe>);
+
+impl Run {
+    /// Runs the checkers of a healed cluster and the probes.
+    pub(in crate::simulator) async fn probe(&mut self, outcome: &mut Outcome) {
+        self.clients.history.lock().promises.end();
+        for checker in HEALED {
+            self.check_if_applicable(checker, outcome).await;
+        }
+        match self.rounds().await {
+            Ok(probes) => outcome.findings.extend([probes.0.finding, probes.1.finding]),
+            Err(error) => outcome.fail("P6", "liveness", error.to_string()),
+        }
+    }
+
+    async fn rounds(&mut self) -> Result<Probes, Failure> {
+        let random = self.clients.stage.runtime(Machine::Consumers).random.fork("probes");
+        let mut probes = (Probing::new(&random), Probing::new(&random));
+        probes = self.round(probes, Round::Requests).await?;
+        self.fail_nodes(&random);
+        probes = self.round(probes, Round::Requests).await?;
+        if !self.may_restore() {
+            self.fail_nodes(&random);
+            return self.round(probes, Round::Requests).await;
+        }
+        let backup = self.back_up().await?;
+        probes.0.backed_up();
+        probes.1.backed_up();
+        probes = self.round(probes, Round::Requests).await?;
+        // Bookies drop the ledgers that were deleted since the backup.
+        self.clients.supervise(Duration::from_secs(random.below(3))).await;
+        let nodes = &self.clients.stage.cluster.nodes;
+        nodes.iter().for_each(|node| _ = node.machine.crash());
+        for node in nodes.iter().filter(|node| node.roles.metadata) {
+            restore_on(node, backup.clone()).await?;
+        }
+        self.round(probes, Round::Restored).await
+    }
+
+    async fn round(&mut self, mut probes: Probes, round: Round) -> Result<Probes, Failure> {
+        let (state, plan) = (self.await_all_nodes().await?, Arc::clone(&self.clients.plan));
+        let work = async move {
+            join(probes.0.round(round, &state, &plan), probes.1.round(round, &state, &plan)).await;
+            probes
+        };
+        let done = self.clients.while_supervised("probe", work, 2 * ROUND_LIMIT).await;
+        Ok(done.ok_or("a probe gets no answer")?)
+    }
+
+    /// Ends the processes of all brokers or of all nodes, if the run has such faults.
+    fn fail_nodes(&self, random: &Random) {
+        let (faults, hits_all) = (&self.clients.plan.faults, random.chance(0.5));
+        let nodes = self.clients.stage.cluster.nodes.iter();
+        for node in nodes.filter(|node| hits_all || node.roles.broker) {
+            if faults.contains(&FaultKind::PowerLoss) {
+                node.machine.power_loss();
+            } else if faults.contains(&FaultKind::Crash) {
+                node.machine.crash();
+            }
+        }
+    }
+
+    async fn await_all_nodes(&mut self) -> Result<ClusterState, Failure> {
+        let until = self.clients.stage.now() + SETUP_LIMIT;
+        while !self.clients.stage.all_serve() {
+            if self.clients.stage.now() > until {
+                let nodes = self.clients.stage.cluster.nodes.iter();
+                let down = nodes.filter(|node| node.serving().is_none());
+                let down: Vec<_> =
+                    down.map(|it| (it.machine.name(), &it.gave_up_because)).collect();
+                return Err(format!("nodes do not start again: {down:?}").into());
+            }
+            self.clients.supervise(TICK).await;
+        }
+        Ok(self.clients.stage.state_with_nodes().ok_or("no node serves")?.await?)
+    }
+
+    /// Returns whether the run may restore a backup. That needs the group's founders, and the logs of
+    /// bundles delete their segments too soon for it.
+    fn may_restore(&self) -> bool {
+        let (plan, nodes) = (&self.clients.plan, &self.clients.stage.cluster.nodes);
+        let has_crashes = plan.faults.contains(&FaultKind::Crash);
+        has_crashes && plan.sharing.is_none() && !nodes.iter().any(ClusterNode::has_joined_later)
+    }
+
+    async fn back_up(&mut self) -> Result<Bytes, Failure> {
+        let ClusterState { nodes, metadata, runtime, .. } = self.await_all_nodes().await?;
+        let work = async move {
+            let member = nodes.iter().find_map(|node| node.metadata_member()).ok_or("no member")?;
+            let bytes: Vec<u8> = back_up(&runtime, &metadata, member).await?.flatten().collect();
+            Ok(Bytes::from(bytes))
+        };
+        let backup = self.clients.while_supervised("back up metadata", work, SETUP_LIMIT).await;
+        backup.ok_or("a backup does not end")?
+    }
+}
+
+/// Replaces the metadata of a stopped node, as an operator does.
+async fn restore_on(node: &ClusterNode, backup: Bytes) -> Result<(), Failure> {
+    let (disk, data) = (node.machine.runtime().disk, node.data());
+    let file = data.join("backup");
+    disk.remove_directory(&ReplicatedConfig::alone(data).directory).await?;
+    disk.replace_file(&file, backup).await?;
+    restore(&disk, data, &file).await?;
+    node.machine.crash();
+    Ok(())
+}
