@@ -97,6 +97,11 @@ impl BookieConfig {
             .collect()
     }
 
+    /// Returns the directory of the index of entries.
+    pub fn index_directory(&self) -> PathBuf {
+        self.ledger_directory.join("index")
+    }
+
     /// Returns all directories with entry logs, in the order of the configuration.
     pub fn ledger_directories(&self) -> Vec<PathBuf> {
         std::iter::once(&self.ledger_directory)

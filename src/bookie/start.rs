@@ -33,7 +33,6 @@ use crate::runtime::{
 use crate::{in_state, invariant, reached};
 
 const CHECKPOINTER_QUEUE_ITEMS: usize = 16;
-const INDEX_FOLDER: &str = "index";
 
 impl From<ReplayError> for BookieStartError {
     fn from(error: ReplayError) -> Self {
@@ -221,7 +220,7 @@ async fn first_start(
     begin_stamping(runtime, config).await?;
     // An interrupted first start may have left an index with a higher number than the new
     // checkpoint file.
-    let _ = runtime.indexes.destroy(&config.ledger_directory.join(INDEX_FOLDER)).await;
+    let _ = runtime.indexes.destroy(&config.index_directory()).await;
     // Two bookies of one process share the runtime and must draw different ids.
     let id = BookieId(runtime.random.fork_numbered("bookie id", runtime.random.next()).next());
     let mut marks = Vec::new();
@@ -341,7 +340,7 @@ async fn open_index(
     ledgers: &LedgerTable,
     counters: &Counters,
 ) -> Result<LocationIndex, BookieStartError> {
-    let folder = config.ledger_directory.join(INDEX_FOLDER);
+    let folder = config.index_directory();
     if let Ok(index) = runtime.indexes.open(&folder).await {
         let index = LocationIndex::new(index);
         let complete = index.number().is_ok_and(|number| number >= last.index_number);

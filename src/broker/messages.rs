@@ -379,6 +379,33 @@ pub struct SubscribeOptions {
     pub connection: ConnectionInfo,
 }
 
+impl SubscribeOptions {
+    /// Returns the options of a plain consumer of a durable subscription.
+    pub fn durable(
+        subscription: String,
+        subscription_type: SubscriptionType,
+        initial_position: InitialPosition,
+    ) -> Self {
+        Self {
+            subscription,
+            subscription_type,
+            durable: true,
+            initial_position,
+            rollback_seconds: 0,
+            consumer_id: 1,
+            consumer_name: String::new(),
+            priority_level: 0,
+            key_sharing: KeySharing::default(),
+            key_ranges: Vec::new(),
+            consumer_epoch: None,
+            read_compacted: false,
+            subscription_properties: Vec::new(),
+            metadata: Vec::new(),
+            connection: ConnectionInfo::default(),
+        }
+    }
+}
+
 /// An acknowledged position: a whole entry or part of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AckTarget {

@@ -200,15 +200,23 @@ impl<S: Stage> Clients<S> {
         }
     }
 
+    /// Restarts nodes until all serve. Returns false if they do not at `until`.
+    pub(super) async fn await_all_nodes(&mut self, until: Duration) -> bool {
+        while !self.stage.all_serve() {
+            if self.stage.now() > until {
+                return false;
+            }
+            self.supervise(TICK).await;
+        }
+        true
+    }
+
     /// Waits for all nodes, then creates every topic and its subscriptions. Must run before any
     /// fault.
     pub async fn set_up(&mut self) -> Result<(), String> {
         let until = self.stage.now() + SETUP_LIMIT;
-        while !self.stage.all_serve() {
-            if self.stage.now() > until {
-                return Err("not all nodes started, although no fault was injected".to_owned());
-            }
-            self.supervise(TICK).await;
+        if !self.await_all_nodes(until).await {
+            return Err("not all nodes started, although no fault was injected".to_owned());
         }
         for topic in self.topics.clone() {
             loop {

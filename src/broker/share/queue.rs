@@ -13,7 +13,7 @@ use crate::broker::kafka::Partition;
 use crate::broker::managed_ledger::NumberedError;
 use crate::broker::messages::{
     AckRequest, AckTarget, AckType, CloseReason, ConnectionInfo, ConsumerSink, Delivery,
-    InitialPosition, KeySharing, Outline, SubscribeOptions, SubscriptionType,
+    InitialPosition, Outline, SubscribeOptions, SubscriptionType,
 };
 use crate::broker::topic::Consumer;
 use crate::domain::TopicName;
@@ -116,21 +116,10 @@ impl ShareQueues {
             return Ok(Lease { queue, holder });
         }
         let options = SubscribeOptions {
-            subscription,
-            subscription_type: SubscriptionType::Shared,
-            durable: true,
-            initial_position,
-            rollback_seconds: 0,
             consumer_id: holder,
             consumer_name: CONSUMER_NAME.to_owned(),
-            priority_level: 0,
-            key_sharing: KeySharing::default(),
-            key_ranges: Vec::new(),
-            consumer_epoch: None,
-            read_compacted: false,
-            subscription_properties: Vec::new(),
-            metadata: Vec::new(),
             connection,
+            ..SubscribeOptions::durable(subscription, SubscriptionType::Shared, initial_position)
         };
         let state = Arc::new(Watched::default());
         let sink: Arc<Watched<State>> = Arc::clone(&state);

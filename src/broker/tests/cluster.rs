@@ -8,7 +8,7 @@ use super::sinks::probe;
 use super::{ConsumerProbe, ProducerProbe};
 use crate::broker::{
     AccessMode, AppendTerms, Broker, BrokerConfig, ConnectionInfo, Consumer, InitialPosition,
-    KeySharing, Producer, ProducerOptions, Publish, SubscribeOptions, SubscriptionType, Topic,
+    Producer, ProducerOptions, Publish, SubscribeOptions, SubscriptionType, Topic,
 };
 use crate::domain::{EntryAttributes, TopicName, WallTime};
 use crate::ledger::testing::{FakeBookies, FakeMetadata};
@@ -98,23 +98,7 @@ pub(super) fn producer_options(name: Option<&str>) -> ProducerOptions {
 }
 
 pub(super) fn options(subscription: &str, subscription_type: SubscriptionType) -> SubscribeOptions {
-    SubscribeOptions {
-        subscription: subscription.to_owned(),
-        subscription_type,
-        durable: true,
-        initial_position: InitialPosition::Earliest,
-        rollback_seconds: 0,
-        consumer_id: 1,
-        consumer_name: String::new(),
-        priority_level: 0,
-        key_sharing: KeySharing::default(),
-        key_ranges: Vec::new(),
-        consumer_epoch: None,
-        read_compacted: false,
-        subscription_properties: Vec::new(),
-        metadata: Vec::new(),
-        connection: ConnectionInfo::default(),
-    }
+    SubscribeOptions::durable(subscription.to_owned(), subscription_type, InitialPosition::Earliest)
 }
 
 /// Returns entries of one message each, with their number as text.

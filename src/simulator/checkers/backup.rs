@@ -27,18 +27,24 @@ async fn records(metadata: &Metadata) -> Result<BTreeMap<String, Versioned>, Fai
     Ok(records)
 }
 
-/// Restores a backup on the checker's machine. Returns the number of records compared.
-pub(super) async fn backup_is_complete(state: &ClusterState) -> Result<u64, Failure> {
+/// Returns a backup of the metadata, as the last node with a member makes it.
+pub async fn take_backup(state: &ClusterState) -> Result<Bytes, Failure> {
     let ClusterState { metadata, runtime, nodes, .. } = state;
     let member = nodes.iter().rev().find_map(|node| node.metadata_member()).ok_or("no member")?;
+    Ok(back_up(runtime, metadata, member).await?.flatten().collect())
+}
+
+/// Restores a backup on the checker's machine. Returns the number of records compared.
+pub(super) async fn backup_is_complete(state: &ClusterState) -> Result<u64, Failure> {
+    let ClusterState { metadata, runtime, .. } = state;
     let before = records(metadata).await?;
-    let backup: Vec<u8> = back_up(runtime, metadata, member).await?.flatten().collect();
+    let backup = take_backup(state).await?;
     let after = records(metadata).await?;
     let used = metadata.next_number(LEDGER_IDS).await?;
 
     let file = PathBuf::from(format!("/backup-{used}"));
     let data = file.with_extension("data");
-    runtime.disk.replace_file(&file, Bytes::from(backup)).await?;
+    runtime.disk.replace_file(&file, backup).await?;
     restore(&runtime.disk, &data, &file).await?;
     let member = ReplicatedMetadata::start(runtime.clone(), ReplicatedConfig::alone(&data)).await?;
     let restored: Metadata = Arc::new(member.clone());

@@ -77,6 +77,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 
 use super::history::History;
+pub use backup::take_backup;
 pub use bundle_logs::quiet_topics_keep_all;
 pub use cluster_state::{ClusterState, Failure, Holder, ensure, holder};
 pub use finding::{Finding, Violation};

@@ -1,5 +1,5 @@
 //! P5, P6: all brokers of a healed cluster know each other, divide a namespace into the same bundles without
-//! a gap, and name the same owner for each loaded topic.
+//! a gap, and name the same owner for a loaded topic of each.
 
 use super::cluster_state::{ClusterState, Failure, ensure};
 use crate::broker::{Broker, Bundle};

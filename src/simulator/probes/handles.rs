@@ -8,8 +8,7 @@ use bytes::Bytes;
 use super::{ProbeError, Turn};
 use crate::broker::{
     AppendTerms, CloseReason, ConnectionInfo, Consumer, ConsumerSink, Delivery, InitialPosition,
-    KeySharing, ProducerOptions, ProducerSink, Publish, PublishOutcome, SubscribeOptions,
-    SubscriptionType,
+    ProducerOptions, ProducerSink, Publish, PublishOutcome, SubscribeOptions, SubscriptionType,
 };
 use crate::domain::EntryAttributes;
 use crate::runtime::Watched;
@@ -120,26 +119,10 @@ impl Receiver {
     /// Joins a subscription as an Exclusive or a Shared consumer.
     pub(super) async fn join(turn: &Turn<'_>, subscription: &str) -> Result<Self, ProbeError> {
         let is_exclusive = turn.random.chance(0.6);
-        let options = SubscribeOptions {
-            subscription: subscription.to_owned(),
-            subscription_type: match is_exclusive {
-                true => SubscriptionType::Exclusive,
-                false => SubscriptionType::Shared,
-            },
-            durable: true,
-            initial_position: InitialPosition::Latest,
-            rollback_seconds: 0,
-            consumer_id: 1,
-            consumer_name: String::new(),
-            priority_level: 0,
-            key_sharing: KeySharing::default(),
-            key_ranges: Vec::new(),
-            consumer_epoch: None,
-            read_compacted: false,
-            subscription_properties: Vec::new(),
-            metadata: Vec::new(),
-            connection: ConnectionInfo::default(),
-        };
+        let kind =
+            if is_exclusive { SubscriptionType::Exclusive } else { SubscriptionType::Shared };
+        let options =
+            SubscribeOptions::durable(subscription.to_owned(), kind, InitialPosition::Latest);
         let inbox = Inbox::<Delivery>::new();
         let consumer = turn.topic.subscribe(options, Arc::<Inbox<_>>::clone(&inbox)).await?;
         consumer.flow(u32::MAX / 2);

@@ -6,19 +6,21 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join;
+use tokio::sync::Mutex;
 
 use super::stream::StreamProbe;
 use super::subscription::SubscriptionProbe;
 use super::{Probing, ROUND_LIMIT, Round};
-use crate::metadata::{ReplicatedConfig, back_up, restore};
+use crate::metadata::{ReplicatedConfig, restore};
 use crate::runtime::Random;
-use crate::simulator::checkers::{ClusterState, Failure, HEALED};
-use crate::simulator::clients::{Machine, Outcome, SETUP_LIMIT, Stage, TICK};
+use crate::simulator::checkers::{ClusterState, Failure, HEALED, take_backup};
+use crate::simulator::clients::{Machine, Outcome, SETUP_LIMIT, Stage};
 use crate::simulator::cluster::ClusterNode;
 use crate::simulator::plan::FaultKind;
 use crate::simulator::run::Run;
 
-type Probes = (Probing<SubscriptionProbe>, Probing<StreamProbe>);
+/// The probes. A round holds the lock; their findings remain if it fails.
+type Probes = Arc<Mutex<(Probing<SubscriptionProbe>, Probing<StreamProbe>)>>;
 
 impl Run {
     /// Runs the checkers of a healed cluster and the probes.
@@ -27,26 +29,34 @@ impl Run {
         for checker in HEALED {
             self.check_if_applicable(checker, outcome).await;
         }
-        match self.rounds().await {
-            Ok(probes) => outcome.findings.extend([probes.0.finding, probes.1.finding]),
-            Err(error) => outcome.fail("P6", "liveness", error.to_string()),
+        let random = self.clients.stage.runtime(Machine::Consumers).random.fork("probes");
+        let probes = Arc::new(Mutex::new((Probing::new(&random), Probing::new(&random))));
+        let ended = self.rounds(&probes, &random).await;
+        let probes = probes.lock().await;
+        outcome.findings.extend([probes.0.finding.clone(), probes.1.finding.clone()]);
+        if let Err(error) = ended {
+            outcome.fail("P6", "liveness", error.to_string());
         }
     }
 
-    async fn rounds(&mut self) -> Result<Probes, Failure> {
-        let random = self.clients.stage.runtime(Machine::Consumers).random.fork("probes");
-        let mut probes = (Probing::new(&random), Probing::new(&random));
-        probes = self.round(probes, Round::Requests).await?;
-        self.fail_nodes(&random);
-        probes = self.round(probes, Round::Requests).await?;
+    async fn rounds(&mut self, probes: &Probes, random: &Random) -> Result<(), Failure> {
+        self.round(probes, Round::Requests).await?;
+        self.fail_nodes(random);
+        self.round(probes, Round::Requests).await?;
         if !self.may_restore() {
-            self.fail_nodes(&random);
+            self.fail_nodes(random);
             return self.round(probes, Round::Requests).await;
         }
-        let backup = self.back_up().await?;
-        probes.0.backed_up();
-        probes.1.backed_up();
-        probes = self.round(probes, Round::Requests).await?;
+        let state = self.await_all_nodes().await?;
+        let work = async move { take_backup(&state).await };
+        let backup = self.clients.while_supervised("back up metadata", work, SETUP_LIMIT).await;
+        let backup = backup.ok_or("a backup does not end")??;
+        {
+            let (subscription, stream) = &mut *probes.lock().await;
+            subscription.backed_up();
+            stream.backed_up();
+        }
+        self.round(probes, Round::Requests).await?;
         // Bookies drop the ledgers that were deleted since the backup.
         self.clients.supervise(Duration::from_secs(random.below(3))).await;
         let nodes = &self.clients.stage.cluster.nodes;
@@ -57,11 +67,13 @@ impl Run {
         self.round(probes, Round::Restored).await
     }
 
-    async fn round(&mut self, mut probes: Probes, round: Round) -> Result<Probes, Failure> {
+    async fn round(&mut self, probes: &Probes, round: Round) -> Result<(), Failure> {
         let (state, plan) = (self.await_all_nodes().await?, Arc::clone(&self.clients.plan));
+        let mut probes = Arc::clone(probes).lock_owned().await;
         let work = async move {
-            join(probes.0.round(round, &state, &plan), probes.1.round(round, &state, &plan)).await;
-            probes
+            let (subscription, stream) = &mut *probes;
+            join(subscription.round(round, &state, &plan), stream.round(round, &state, &plan))
+                .await;
         };
         let done = self.clients.while_supervised("probe", work, 2 * ROUND_LIMIT).await;
         Ok(done.ok_or("a probe gets no answer")?)
@@ -81,16 +93,11 @@ impl Run {
     }
 
     async fn await_all_nodes(&mut self) -> Result<ClusterState, Failure> {
-        let until = self.clients.stage.now() + SETUP_LIMIT;
-        while !self.clients.stage.all_serve() {
-            if self.clients.stage.now() > until {
-                let nodes = self.clients.stage.cluster.nodes.iter();
-                let down = nodes.filter(|node| node.serving().is_none());
-                let down: Vec<_> =
-                    down.map(|it| (it.machine.name(), &it.gave_up_because)).collect();
-                return Err(format!("nodes do not start again: {down:?}").into());
-            }
-            self.clients.supervise(TICK).await;
+        if !self.clients.await_all_nodes(self.clients.stage.now() + SETUP_LIMIT).await {
+            let nodes = self.clients.stage.cluster.nodes.iter();
+            let down = nodes.filter(|node| node.serving().is_none());
+            let down: Vec<_> = down.map(|it| (it.machine.name(), &it.gave_up_because)).collect();
+            return Err(format!("nodes do not start again: {down:?}").into());
         }
         Ok(self.clients.stage.state_with_nodes().ok_or("no node serves")?.await?)
     }
@@ -101,17 +108,6 @@ impl Run {
         let (plan, nodes) = (&self.clients.plan, &self.clients.stage.cluster.nodes);
         let has_crashes = plan.faults.contains(&FaultKind::Crash);
         has_crashes && plan.sharing.is_none() && !nodes.iter().any(ClusterNode::has_joined_later)
-    }
-
-    async fn back_up(&mut self) -> Result<Bytes, Failure> {
-        let ClusterState { nodes, metadata, runtime, .. } = self.await_all_nodes().await?;
-        let work = async move {
-            let member = nodes.iter().find_map(|node| node.metadata_member()).ok_or("no member")?;
-            let bytes: Vec<u8> = back_up(&runtime, &metadata, member).await?.flatten().collect();
-            Ok(Bytes::from(bytes))
-        };
-        let backup = self.clients.while_supervised("back up metadata", work, SETUP_LIMIT).await;
-        backup.ok_or("a backup does not end")?
     }
 }
 

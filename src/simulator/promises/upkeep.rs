@@ -87,7 +87,7 @@ pub(super) async fn upkeep_keeps_promises(
 /// Checks that a start after an orderly stop uses its index. Making it again takes time in proportion to all
 /// data, and hides every bug that spoils it.
 async fn index_is_kept(machine: &SimNode, config: &BookieConfig) -> Result<u64, Failure> {
-    let folder = config.ledger_directory.join("index");
+    let folder = config.index_directory();
     let index = machine.runtime().indexes.open(&folder).await?;
     index.apply(vec![IndexChange::Put { key: Bytes::from_static(CANARY), value: Bytes::new() }])?;
     index.flush().await?;
