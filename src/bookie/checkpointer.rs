@@ -10,7 +10,7 @@
 //! Entries of busy ledgers are not written: their runs refer to the journal's files, which the
 //! checkpoint file then lists like entry logs (`kept_files.rs`).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ use super::storage::{
     CheckpointFile, EntryLogWriter, LedgerLogPlace, LedgerLogWriter, LogUse, Pace, Run,
 };
 use super::write_cache::Half;
-use crate::domain::LedgerId;
+use crate::domain::{EntryId, Instant, LedgerId, ReadError};
 use crate::runtime::{DiskError, DiskResult, IndexError, Mailbox, ShutdownSignal};
 use crate::{in_state, invariant, reached};
 
@@ -32,6 +32,9 @@ const RETRY_WAIT: Duration = Duration::from_millis(500);
 const COMPACT_BELOW_PERCENT: u64 = 20;
 /// The number of bytes copied before the index is updated.
 const COMPACT_BYTES: usize = 32 * 1024 * 1024;
+/// The time for which compaction leaves a damaged run alone, unless repair changes it. Every read of it asks
+/// for a repair, and none replaces a copy that was never confirmed or that belongs to another bookie now.
+const DAMAGED_WAIT: Duration = Duration::from_secs(3600);
 
 /// The reason why a checkpoint did not complete.
 #[derive(Debug, thiserror::Error)]
@@ -64,6 +67,9 @@ pub(super) struct Checkpointer {
     is_half_stored: bool,
     /// The index may hold runs that no flush has made durable, for example from replay.
     index_unflushed: bool,
+    /// The runs that compaction has found damaged, by log, ledger, first entry and end, each with the time
+    /// of its next attempt.
+    damaged: BTreeMap<(u64, LedgerId, EntryId, EntryId), Instant>,
 }
 
 impl Checkpointer {
@@ -86,6 +92,7 @@ impl Checkpointer {
             commands,
             is_half_stored,
             index_unflushed,
+            damaged: BTreeMap::new(),
         }
     }
 
@@ -420,15 +427,26 @@ impl Checkpointer {
         let _state = in_state!("bookie: compaction");
         let shared = Arc::clone(&self.shared);
         let mut runs = shared.poison_on_error(shared.index.runs_in(log))?.into_iter().peekable();
+        let now = shared.runtime.clock.now();
+        self.damaged.retain(|_, due| *due > now);
         while runs.peek().is_some() {
             let mut half = Half::default();
             while half.bytes() < COMPACT_BYTES
                 && let Some(run) = runs.next()
             {
+                let place = (log, run.ledger, run.first, run.end);
+                if self.damaged.contains_key(&place) {
+                    continue;
+                }
                 match super::read::read_whole_run(&shared, &run).await {
                     Ok(entries) => half.insert(run.ledger, &entries),
                     // A damaged or unreadable run stays in the old file.
-                    Err(error) => tracing::warn!(%error, "a damaged run was not copied"),
+                    Err(error) => {
+                        tracing::warn!(%error, "a damaged run was not copied");
+                        if matches!(error, ReadError::Corrupt(_)) {
+                            self.damaged.insert(place, now + DAMAGED_WAIT);
+                        }
+                    }
                 }
             }
             if !half.is_empty() {

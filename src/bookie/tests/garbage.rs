@@ -41,6 +41,31 @@ async fn deleted_ledgers_give_their_space_back_and_never_return() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn compaction_asks_once_for_a_repair_and_goes_on_after_it() {
+    let folder = Folder::new(&runtime()).await;
+    let bookie = folder.start().await.unwrap();
+    add(&bookie, batch(1, 0..10, 500)).await.unwrap();
+    add(&bookie, batch(2, 0..100, 1000)).await.unwrap();
+    bookie.stop().await;
+    let (log, _) = folder.files("ledgers", ".entries").await.remove(0);
+    flip(&folder.runtime, &log, 300).await;
+
+    let bookie = folder.start().await.unwrap();
+    let gone = Presences(BTreeMap::from([(LedgerId(2), LedgerPresence::Gone)]));
+    bookie.collect_garbage(&gone).await;
+    assert_eq!(bookie.take_damaged(), [LedgerId(1)]);
+    bookie.collect_garbage(&gone).await;
+    assert_eq!(bookie.take_damaged(), []);
+
+    add(&bookie, AddBatch { recovery: true, ..batch(1, 0..1, 500) }).await.unwrap();
+    bookie.collect_garbage(&gone).await;
+    assert!(folder.files("ledgers", ".entries").await.iter().all(|(path, _)| *path != log));
+    assert_holds(&bookie, 1, 0..10).await;
+    bookie.stop().await;
+    folder.remove().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_tombstone_not_yet_in_the_checkpoint_file_is_replayed() {
     let folder = Folder::new(&runtime()).await;
     let bookie = folder.start().await.unwrap();
