@@ -52,6 +52,11 @@ impl Tasks {
         let work = future.map(|output| drop(sender.send(output)));
         Task { output, abort: self.0.spawn(name, Box::pin(work)) }
     }
+
+    /// Starts a task that nobody awaits or cancels, which takes less memory.
+    pub fn detach(&self, name: &'static str, future: impl Future<Output = ()> + Send + 'static) {
+        drop(self.0.spawn(name, Box::pin(future)));
+    }
 }
 
 impl<T> Task<T> {

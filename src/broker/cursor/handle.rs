@@ -163,7 +163,7 @@ impl Cursor {
             stored: tokio::sync::Mutex::new(stored),
         });
         if inner.value.is_some() {
-            inner.context.broker.runtime.tasks.spawn("cursor", store_changes(Arc::clone(&inner)));
+            inner.context.broker.runtime.tasks.detach("cursor", store_changes(Arc::clone(&inner)));
         }
         Self { inner }
     }

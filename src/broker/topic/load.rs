@@ -95,7 +95,7 @@ pub(in crate::broker) async fn load(
     task.delays = delays;
     task.hurry_if_crowded();
     task.idempotence = idempotence;
-    context.runtime.tasks.spawn("topic", inbox.serve(Box::new(task), receiver));
+    context.runtime.tasks.detach("topic", inbox.serve(Box::new(task), receiver));
     Ok(topic)
 }
 

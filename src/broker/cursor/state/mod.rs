@@ -11,6 +11,7 @@ use super::pending::Pending;
 use super::snapshot::CursorSnapshot;
 use crate::broker::managed_ledger::{Chain, PositionSet};
 use crate::broker::messages::{AckError, AckRequest, AckTarget, AckType, TransactionAck};
+use crate::broker::shrink::shrink_map;
 use crate::domain::{EntryId, LedgerId, Position, TransactionId};
 use crate::invariant;
 
@@ -55,6 +56,7 @@ fn cut(acknowledged: &mut BTreeMap<LedgerId, RoaringBitmap>, position: Position)
             kept.remove(&position.ledger);
         }
     }
+    shrink_map(&mut kept);
     *acknowledged = kept;
 }
 
