@@ -253,7 +253,7 @@ proptest! {
                     }
                     let (at, payload) = stored.next().expect("stored as answered");
                     prop_assert_eq!(*position, at);
-                    let (header, bytes) = EntryHeader::split(&payload, FormatLevel::NEWEST).expect("our header");
+                    let (header, bytes) = EntryHeader::split(payload.clone(), FormatLevel::NEWEST).expect("our header");
                     prop_assert_eq!(bytes, Bytes::from(outcome.sequence_id.to_string()));
                     prop_assert_eq!(header.first_index, index);
                     let call = calls.range(..=outcome.sequence_id).next_back().expect("its call");

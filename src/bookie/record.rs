@@ -171,7 +171,7 @@ impl RecordHeader {
 
     /// Decodes a header whose level is unknown. Tries the newest level first; the checksum decides.
     pub fn decode_any(bytes: &[u8]) -> Option<Self> {
-        FormatLevel::ALL.into_iter().rev().find_map(|level| Self::decode(bytes, level))
+        Self::take_packed(bytes).or_else(|| Self::take_fixed(bytes))
     }
 
     fn take_fixed(bytes: &[u8]) -> Option<Self> {
@@ -276,11 +276,9 @@ pub(super) fn split_any_record(bytes: &Bytes, at: usize) -> Option<(RecordHeader
 }
 
 fn with_payload(header: RecordHeader, bytes: &Bytes, at: usize) -> Option<(RecordHeader, Bytes)> {
-    let end = at.checked_add(header.total_length())?;
-    if end > bytes.len() {
-        return None;
-    }
-    Some((header, bytes.slice(at + header.length()..end)))
+    let start = at.checked_add(header.length())?;
+    let end = start.checked_add(header.payload_length as usize)?;
+    (end <= bytes.len()).then(|| (header, bytes.slice(start..end)))
 }
 
 /// Computes the checksum of a header of level 1.

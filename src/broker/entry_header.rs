@@ -119,7 +119,7 @@ impl EntryHeader {
     /// Splits a stored payload into header and client payload. Fails if its format needs a higher
     /// level than `reads_up_to`.
     pub fn split(
-        stored: &Bytes,
+        mut stored: Bytes,
         reads_up_to: FormatLevel,
     ) -> Result<(Self, Bytes), EntryHeaderError> {
         let malformed = EntryHeaderError::Malformed { length: stored.len() };
@@ -134,11 +134,11 @@ impl EntryHeader {
             }
         };
         let mut header = fields.ok_or(malformed)?;
-        let client_bytes = stored.slice(stored.len() - rest.len()..);
+        stored.advance(stored.len() - rest.len());
         if found < FormatLevel::Three.stored().entry_header {
-            header.attributes = entry_attributes(&client_bytes);
+            header.attributes = entry_attributes(&stored);
         }
-        Ok((header, client_bytes))
+        Ok((header, stored))
     }
 
     fn take_fixed(rest: &mut &[u8]) -> Option<Self> {
@@ -194,7 +194,7 @@ mod tests {
     }
 
     fn split(stored: &Bytes) -> Result<(EntryHeader, Bytes), EntryHeaderError> {
-        EntryHeader::split(stored, FormatLevel::NEWEST)
+        EntryHeader::split(stored.clone(), FormatLevel::NEWEST)
     }
 
     const HEADERS: [(u32, u64, u64, u64); 4] = [
@@ -311,7 +311,7 @@ mod tests {
         let unknown = split(&Bytes::from(vec![9; 64])).unwrap_err();
         assert_eq!(unknown, EntryHeaderError::Format { found: 9, known: 7 });
         let packed = stored_at(FormatLevel::Two, &header(HEADERS[0]), b"client");
-        let refused = EntryHeader::split(&packed, FormatLevel::One).unwrap_err();
+        let refused = EntryHeader::split(packed.clone(), FormatLevel::One).unwrap_err();
         assert_eq!(refused.to_string(), "entry header of format 2, this version reads up to 1");
     }
 }

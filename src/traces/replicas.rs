@@ -43,7 +43,7 @@ struct TracedBookie {
 
 /// Returns the trace of a ledger's entry. Only those of topics have one.
 fn trace_of(tracer: &Tracer, entry: &Entry) -> Option<EntryTrace> {
-    let (_, client_bytes) = EntryHeader::split(&entry.payload, FormatLevel::NEWEST).ok()?;
+    let (_, client_bytes) = EntryHeader::split(entry.payload.clone(), FormatLevel::NEWEST).ok()?;
     tracer.trace_of(&client_bytes)
 }
 

@@ -28,7 +28,7 @@ impl Opened {
     ) -> Result<Option<Self>, ManagedLedgerError> {
         let reads_up_to = ledger.context().config.formats.reads_up_to;
         let (header, client_bytes) =
-            EntryHeader::split(&entry.stored, reads_up_to).map_err(failed)?;
+            EntryHeader::split(entry.stored.clone(), reads_up_to).map_err(failed)?;
         let is_deleted = first_index
             .is_some_and(|first| header.first_index + u64::from(header.message_count) <= first);
         if is_deleted || ledger.hides(entry.position, &header.attributes) {

@@ -273,6 +273,11 @@ impl Cursor {
         self.inner.guarded.lock().state.entry_state(position)
     }
 
+    pub fn entry_states(&self, positions: impl Iterator<Item = Position>) -> Vec<EntryState> {
+        let guarded = self.inner.guarded.lock();
+        positions.map(|position| guarded.state.entry_state(position)).collect()
+    }
+
     /// Returns the first ranges acknowledged beyond mark-delete, up to `max`, and the number of all.
     pub fn acknowledged_ranges(&self, max: usize) -> (Vec<(LedgerId, u32, u32)>, u64) {
         self.inner.guarded.lock().state.ranges(max)

@@ -143,7 +143,7 @@ impl ManagedLedger {
 impl KeptEntry {
     pub(super) fn open(&self, shared: &Shared) -> Result<StoredEntry, ManagedLedgerError> {
         let reads_up_to = shared.context.config.formats.reads_up_to;
-        read::open_entry(self.position, self.number, &self.stored, reads_up_to)
+        read::open_entry(self.position, self.number, self.stored.clone(), reads_up_to)
     }
 }
 

@@ -188,7 +188,7 @@ async fn find_end(
     let reader = AnyReader::open(&context.ledgers, store.share.as_ref(), last.id).await?;
     let run = reader.read(closed.last_entry, 1, u32::MAX, closed.last_entry).await?;
     let entry = run.first().ok_or_else(|| storage("the last entry is missing".to_owned()))?;
-    let (header, _) = EntryHeader::split(entry, context.config.formats.reads_up_to)
+    let (header, _) = EntryHeader::split(entry.clone(), context.config.formats.reads_up_to)
         .map_err(|error| storage(error.to_string()))?;
     Ok(header.first_index + u64::from(header.message_count))
 }

@@ -59,6 +59,14 @@ impl StoredEntry {
         converted.unwrap_or_else(|_| self.client_bytes.clone())
     }
 
+    /// Takes the payload out, as an entry of Pulsar's.
+    pub fn take_pulsar_bytes(&mut self) -> Bytes {
+        match self.attributes.is_kafka {
+            true => self.pulsar_bytes(),
+            false => std::mem::take(&mut self.client_bytes),
+        }
+    }
+
     /// Shortens a read to the entries that may be converted at once. A few bytes of Kafka's can stand for
     /// megabytes.
     pub fn limit_conversion(entries: &mut Vec<Self>) {
@@ -99,11 +107,12 @@ pub(super) async fn read(
         let count = entries_max - stored.len();
         let room = bytes_max.saturating_sub(bytes).max(1);
         let payloads = payloads(shared, first, last, count, room).await?;
+        stored.reserve(payloads.len());
         for (entry, payload) in (first.entry.0..).zip(payloads) {
             bytes += payload.len();
             let position = Position::new(first.ledger, EntryId(entry));
             let number = first_number + entry as u64;
-            stored.push(open_entry(position, number, &payload, reads_up_to)?);
+            stored.push(open_entry(position, number, payload, reads_up_to)?);
             next = Position::new(first.ledger, EntryId(entry + 1));
         }
     }
@@ -113,7 +122,7 @@ pub(super) async fn read(
 pub(super) fn open_entry(
     position: Position,
     number: u64,
-    payload: &Bytes,
+    payload: Bytes,
     reads_up_to: FormatLevel,
 ) -> Result<StoredEntry, ManagedLedgerError> {
     let (header, client_bytes) = EntryHeader::split(payload, reads_up_to)

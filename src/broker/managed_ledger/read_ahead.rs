@@ -99,7 +99,7 @@ fn prefix(run: &[Bytes], count: usize, bytes_max: usize) -> Vec<Bytes> {
         bytes += payload.len();
         has_room
     };
-    run.iter().take(count).take_while(fits).cloned().collect()
+    run[..run.iter().take(count).take_while(fits).count()].to_vec()
 }
 
 fn push_bounded<T>(queue: &mut VecDeque<T>, item: T) {

@@ -224,9 +224,10 @@ impl TopicTask {
         if let Some(subscription) = self.subscriptions.get(name) {
             let unread = answer.unread.iter().map(|at| self.describe_unread(subscription, *at));
             infos.extend(unread);
+            let positions = content.entries.iter().map(|entry| entry.position);
+            let states = subscription.cursor.entry_states(positions);
             let mut times = self.delays.times.lock();
-            for (index, entry) in content.entries.iter().enumerate() {
-                let state = subscription.cursor.entry_state(entry.position);
+            for (index, (entry, state)) in content.entries.iter().zip(states).enumerate() {
                 let mut remaining = Subscription::remaining(&state, entry.message_count);
                 let kept = answer.kept.remove(&index);
                 if let Some(open) = open_messages(state, kept) {
@@ -341,7 +342,7 @@ fn deliver(
     let mut deliveries = Vec::with_capacity(entries.len());
     let mut outlines = consumer.sink.wants_outlines().then(Vec::new);
     for assigned in entries {
-        let Some(entry) = content.entries.get(assigned.index) else { continue };
+        let Some(entry) = content.entries.get_mut(assigned.index) else { continue };
         messages += u64::from(entry.message_count);
         bytes += entry.client_bytes.len() as u64;
         if assigned.redelivery_count > 0 {
@@ -363,7 +364,7 @@ fn deliver(
             ack_set,
             message_count: entry.message_count,
             consumer_epoch: epoch,
-            client_bytes: entry.pulsar_bytes(),
+            client_bytes: entry.take_pulsar_bytes(),
         });
     }
     consumer.entries += outlines.as_ref().map_or(deliveries.len(), Vec::len) as u64;

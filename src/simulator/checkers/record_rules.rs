@@ -108,7 +108,8 @@ pub(super) fn record_rules(history: &History, finding: &mut Finding) {
         }
         NodeFact::Bookie(BookieFact::Sent(_, entry)) if indexes.0.contains_key(&entry.ledger) => {
             let (ledger, id) = (entry.ledger, entry.entry.0);
-            let Ok((header, _)) = EntryHeader::split(&entry.payload, FormatLevel::NEWEST) else {
+            let Ok((header, _)) = EntryHeader::split(entry.payload.clone(), FormatLevel::NEWEST)
+            else {
                 return finding.broken(format!("entry {ledger}:{id} has no header"));
             };
             indexes.agree(ledger, id, header.first_index, finding);
