@@ -62,6 +62,11 @@ settings! {
         /// Memory for entries that are read ahead of sequential readers; 0 disables reading ahead.
         #[allowed(0..=64 << 30)]
         pub read_cache_bytes: usize = 32 << 20,
+        /// Size of the steps in which a large read from the disk proceeds while entries are being
+        /// written. It pauses between them, so that consumers of an old backlog do not delay
+        /// producers. Larger steps let consumers catch up sooner; 0 disables the pauses.
+        #[allowed(0..=64 << 30)]
+        pub read_step_bytes: u64 = 128 << 10,
         /// Maximum time between two checkpoints, which empty the write cache.
         #[allowed(10 * MILLISECOND..=HOUR)]
         pub checkpoint_interval: Duration = 5 * SECOND,

@@ -16,6 +16,7 @@ mod observer;
 mod read;
 mod read_back;
 mod read_cache;
+mod read_pace;
 mod record;
 mod scrub;
 mod server;

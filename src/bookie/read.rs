@@ -6,11 +6,13 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 
 use super::ledger_state::LedgerState;
+use super::read_pace::ReadPace;
 use super::record::{RecordKind, split_any_record};
 use super::shared::Shared;
 use super::storage::Run;
 use super::write_cache::ReadBudget;
 use crate::domain::{Entry, EntryId, ReadError, ReadRequest};
+use crate::runtime::{DiskError, File};
 use crate::{invariant, reached};
 
 /// A lookup can return a log that was compacted or settled in the meantime; the next lookup then
@@ -47,6 +49,7 @@ async fn read_run(
     let mut budget = ReadBudget::new(request.entries_max, request.bytes_max);
     let mut entries = Vec::new();
     let mut failed_attempts = 0;
+    let mut pace = ReadPace::new(shared);
     loop {
         // The cache must be searched before the index: a flush adds runs to the index before it
         // empties the half, so in this order an entry is always found in at least one of the two.
@@ -69,7 +72,7 @@ async fn read_run(
         let before = entries.len();
         // A read that has returned so much already is a large one, and gains nothing by the cache.
         let ahead = if u64::from(request.bytes_max) - budget.bytes >= ahead { 0 } else { ahead };
-        match read_part(shared, &run, next, ahead, &mut budget, &mut entries).await {
+        match read_part(shared, &run, next, ahead, &mut pace, &mut budget, &mut entries).await {
             Ok(more) if !more || entries.len() == before => return Ok(entries),
             Ok(_) => failed_attempts = 0,
             Err(ReadError::Unknown(_)) if failed_attempts + 1 < ATTEMPTS_MAX => {
@@ -131,20 +134,25 @@ fn read_ahead(
 }
 
 /// Reads a part of a run with one disk read; the entries are slices of the buffer. With `ahead`
-/// above 0 at least that many bytes are read, and the entries beyond the request's limits go to the
-/// read cache. Returns false if a limit was reached.
+/// above 0 that many bytes are read if the pace allows, and the entries beyond the request's limits go
+/// to the read cache. Returns false if a limit was reached.
 async fn read_part(
     shared: &Shared,
     run: &Run,
     first: EntryId,
     ahead: u64,
+    pace: &mut ReadPace<'_>,
     budget: &mut ReadBudget,
     out: &mut Vec<Entry>,
 ) -> Result<bool, ReadError> {
     let entries_max = if ahead > 0 { u32::MAX } else { budget.entries };
     let bytes_max = ahead.max(budget.bytes + budget.bytes / 8);
-    let (start, length, mut wanted) = run.part(first, entries_max, bytes_max);
-    let pieces = read_records(shared, run, start, start + length).await?;
+    let file = shared.logs.open(run.log).await.map_err(unknown)?;
+    let (start, length, _) = run.part(first, entries_max, bytes_max);
+    let is_cached = || file.is_cached(run.offset_of(start + length).saturating_sub(1));
+    let granted = pace.grant(length.into(), is_cached).await;
+    let (start, length, mut wanted) = run.part(first, entries_max, granted);
+    let pieces = read_records(shared, &file, run, start, start + length).await?;
     let (mut rest, mut at, mut left) = (&pieces[..], 0, length as usize);
     while wanted < run.end && left > 0 {
         if let [done, later @ ..] = rest
@@ -181,15 +189,18 @@ async fn read_part(
     Ok(!budget.is_spent())
 }
 
+fn unknown(error: DiskError) -> ReadError {
+    ReadError::Unknown(error.to_string())
+}
+
 /// Reads the records of a run from `start` to `end`, in pieces.
 async fn read_records(
     shared: &Shared,
+    file: &File,
     run: &Run,
     start: u32,
     end: u32,
 ) -> Result<Vec<Bytes>, ReadError> {
-    let unknown = |error: crate::runtime::DiskError| ReadError::Unknown(error.to_string());
-    let file = shared.logs.open(run.log).await.map_err(unknown)?;
     let offset = run.offset_of(start);
     let read = file.read_at(offset, (run.offset_of(end) - offset) as usize).await;
     // A journal file is reused only after its release, so this must be checked after the read.
@@ -226,10 +237,11 @@ fn corrupt(
 pub(super) async fn read_whole_run(shared: &Shared, run: &Run) -> Result<Vec<Entry>, ReadError> {
     let mut entries = Vec::new();
     let mut next = run.first;
+    let mut pace = ReadPace::new(shared);
     while next < run.end {
         let mut budget = ReadBudget::new(u32::MAX, u32::MAX);
         let mut part = Vec::new();
-        read_part(shared, run, next, 0, &mut budget, &mut part).await?;
+        read_part(shared, run, next, 0, &mut pace, &mut budget, &mut part).await?;
         let Some(last) = part.last() else {
             return Err(ReadError::Corrupt(format!("entry {}:{next} is missing", run.ledger)));
         };

@@ -54,6 +54,11 @@ pub struct DirectoryEntry {
 pub trait FileDriver: Send + Sync {
     /// Reads up to `length` bytes from `offset`; fewer only at the end of the file.
     async fn read_at(&self, offset: u64, length: usize) -> DiskResult<Bytes>;
+    /// Returns whether a byte is known to be readable without the disk. Only a hint, which may start
+    /// loading it.
+    fn is_cached(&self, _offset: u64) -> bool {
+        false
+    }
     /// Writes all buffers, one after the other, from `offset` on. A gap before `offset` is filled
     /// with zeros.
     async fn write_at(&self, offset: u64, buffers: Vec<Bytes>) -> DiskResult<()>;

@@ -417,6 +417,7 @@ fn configure(host: &str, index: usize, roles: Roles, plan: &Plan) -> NodeConfig 
             journal_queue_bytes: 4 * 1024 * 1024,
             write_cache_bytes: plan.write_cache_bytes,
             read_cache_bytes: plan.read_cache_bytes,
+            read_step_bytes: plan.read_step_bytes,
             checkpoint_interval: plan.checkpoint_interval,
             entry_log_bytes: plan.entry_log_bytes,
             free_space_low_bytes: FREE_SPACE_LOW_BYTES,

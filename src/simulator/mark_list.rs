@@ -87,6 +87,7 @@ const GENERAL_MARKS: &[ListedMark] = &[
     seeds(300, "bookie: a failed flush is tried again first"),
     unit("directories::every_folder_has", "bookie: a folder is not in the configuration"),
     unit("journals::a_failed_sync_of_one", "bookie: a group synced while another journal failed"),
+    unit("read_pace::a_large_read", "bookie: a large read waits for the journal"),
     unit("directories::a_ledger_that_moved", "bookie: a ledger goes on in another directory"),
     unit("directories::every_folder_has", "bookie: a new folder without a word of the operator"),
     unit(

@@ -132,6 +132,8 @@ pub struct Plan {
     pub write_cache_bytes: usize,
     /// Size of a bookie's read cache; small values cause evictions.
     pub read_cache_bytes: usize,
+    /// Size of the steps of a large read; small values make reads pause while their entries move.
+    pub read_step_bytes: u64,
     /// Length of a journal file; small values cause frequent recycling.
     pub journal_file_bytes: u64,
     /// Size at which a group of journal records is closed; small values cause groups to be written
@@ -376,6 +378,7 @@ impl Plan {
             ),
             write_cache_bytes: draw.pick("write cache", &[16 * 1024, 128 * 1024, 4 * 1024 * 1024]),
             read_cache_bytes: draw.pick("read cache", &[0, 16 * 1024, 256 * 1024]),
+            read_step_bytes: draw.pick("read step", &[512, 128 * 1024, 128 * 1024]),
             journal_file_bytes: draw.pick("journal file", &[128 * 1024, 1024 * 1024]),
             journal_group_bytes: draw.pick("journal group", &[8 * 1024, 64 * 1024]),
             journal_keep_files: draw.pick("kept files", &[0, 3, 50]),

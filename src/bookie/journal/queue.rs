@@ -9,9 +9,9 @@ use tokio::sync::{Notify, oneshot};
 use super::GROUP_HEADER_BYTES;
 use crate::bookie::ledger_state::LedgerState;
 use crate::bookie::record::{RECORD_HEADER_BYTES_MAX, RecordKind};
-use crate::domain::{AddAnswer, AddBatch, AddError, AddSink, BookieId};
+use crate::domain::{AddAnswer, AddBatch, AddError, AddSink, BookieId, Instant};
 use crate::invariant;
-use crate::runtime::{AtomicUsize, Mailbox, MailboxSender, mailbox, prefetch};
+use crate::runtime::{AtomicUsize, Mailbox, MailboxSender, Mutex, mailbox, prefetch};
 
 /// The limit on queued items, in addition to the limit on bytes.
 const QUEUE_ITEMS: usize = 64 * 1024;
@@ -88,6 +88,8 @@ pub(in crate::bookie) struct JournalQueue {
     pub syncs: AtomicU64,
     /// Bytes written since start, padding included.
     pub bytes_written: AtomicU64,
+    /// The end of the last sync.
+    pub synced_at: Mutex<Option<Instant>>,
 }
 
 impl JournalQueue {
@@ -103,6 +105,7 @@ impl JournalQueue {
             reached: Notify::new(),
             syncs: AtomicU64::new(0),
             bytes_written: AtomicU64::new(0),
+            synced_at: Mutex::new(None),
         };
         (queue, writer)
     }

@@ -245,6 +245,7 @@ impl JournalWriter {
         self.queue().syncs.fetch_add(1, Ordering::Relaxed);
         let length = group.end.offset - group.start.offset;
         self.queue().bytes_written.fetch_add(length, Ordering::Relaxed);
+        *self.queue().synced_at.lock() = Some(self.shared.runtime.clock.now());
     }
 
     /// Waits until `sync` has ended or enough is queued for another group, in addition to the group

@@ -14,6 +14,7 @@ mod ledger_log;
 mod levels;
 mod promises;
 mod read_cache;
+mod read_pace;
 mod threads;
 mod throughput;
 mod unsynced;

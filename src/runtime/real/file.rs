@@ -1,7 +1,7 @@
 //! An open file with positioned reads and writes and `fdatasync`.
 
 use std::fs::File;
-use std::io::IoSlice;
+use std::io::{IoSlice, IoSliceMut};
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -10,6 +10,7 @@ use async_trait::async_trait;
 use bytes::{Buf, Bytes};
 use rustix::buffer::spare_capacity;
 use rustix::fs::{FallocateFlags, fallocate};
+use rustix::io::ReadWriteFlags;
 
 use super::blocking::{DedicatedThread, run_blocking};
 use super::disk::disk_error;
@@ -153,6 +154,12 @@ impl Shared {
 impl FileDriver for OpenFile {
     async fn read_at(&self, offset: u64, length: usize) -> DiskResult<Bytes> {
         self.run(move |shared| shared.read(offset, length)).await
+    }
+
+    fn is_cached(&self, offset: u64) -> bool {
+        let mut byte = [0];
+        let buffers = &mut [IoSliceMut::new(&mut byte)];
+        rustix::io::preadv2(&self.shared.file, buffers, offset, ReadWriteFlags::NOWAIT).is_ok()
     }
 
     async fn write_at(&self, offset: u64, buffers: Vec<Bytes>) -> DiskResult<()> {
