@@ -8,12 +8,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::bundle_log::{BundleLog, has_log, log_records};
+use super::bundle_log::{BundleLog, SleepingTopics, has_log, log_records};
 use super::error::BrokerError;
 use super::managed_ledger::{self, ManagedLedgerError};
 use super::ownership::{Bundle, Lookup, load_division, replaced};
 use super::service::Broker;
-use super::sleepers::SleepingTopics;
 use super::topic_page::{BundleOwners, ListedTopic, TOPIC_PAGE_MAX, TopicPage};
 use crate::domain::{Domain, LedgerId, NamespaceName, TopicName};
 use crate::reached;
@@ -29,9 +28,13 @@ impl Broker {
         let _ = self.bundle_owners.set(owners);
     }
 
-    /// Returns the sleeping topics of this broker, as last counted.
+    /// Returns the sleeping topics in the logs that this broker writes.
     pub fn sleeping_topics(&self) -> BTreeMap<NamespaceName, SleepingTopics> {
-        self.sleepers.counted()
+        let mut sums: BTreeMap<_, SleepingTopics> = BTreeMap::new();
+        for (bundle, log) in self.served.logs() {
+            *sums.entry(bundle.namespace).or_default() += log.sleeping();
+        }
+        sums
     }
 
     /// Returns up to `limit` topics in the log of a bundle, from a name within the namespace on. With

@@ -47,7 +47,7 @@ pub mod transaction;
 mod writer_progress;
 
 pub use access_record::{AccessKey, AccessRecord};
-pub use bundle_log::{LOGS_PREFIX, LogRecord, SharingConfig};
+pub use bundle_log::{LOGS_PREFIX, LogRecord, SharingConfig, SleepingTopics};
 pub use compaction::{CompactionState, CompactionStats};
 pub use config::{BrokerConfig, OwnershipConfig};
 pub use distribution::ClassCounts;
@@ -73,7 +73,6 @@ pub use schema::{
     CompatibilityStrategy, Schema, SchemaRegistry, SchemaRules, SchemaType, StoredSchema,
 };
 pub use service::Broker;
-pub use sleepers::SleepingTopics;
 pub use stats::{ConsumerStats, Flow, PublisherStats, SubscriptionStats, TopicStats};
 pub use tenants::Tenant;
 pub use topic::{Consumer, Producer, Topic};

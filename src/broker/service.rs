@@ -16,7 +16,7 @@ use super::partitions::{PARTITIONS_MAX, Partitions};
 use super::policies::{PolicyLevel, PolicyStore};
 use super::quota::{Creating, Quotas};
 use super::schema::{SchemaRegistry, SchemaRules};
-use super::sleepers::Sleepers;
+use super::sleepers;
 use super::tenants::{TenantRecords, tenant_records};
 use super::topic::Topic;
 use super::topic_lists::{TopicListWatch, TopicLists};
@@ -37,7 +37,6 @@ const TOPICS_PREFIX: &str = "/topics/";
 #[derive(Clone)]
 pub struct Broker {
     pub(super) served: Arc<TopicRegistry>,
-    pub(super) sleepers: Arc<Sleepers>,
     pub(super) bundle_owners: Arc<OnceLock<Arc<dyn BundleOwners>>>,
     pub(super) ownership: Arc<Ownership>,
     pub(super) partitions: Partitions,
@@ -87,7 +86,6 @@ impl Broker {
         let served = TopicRegistry::new(context);
         let topics = Arc::clone(&served);
         Self {
-            sleepers: Sleepers::new(&served),
             bundle_owners: Arc::default(),
             served,
             coordinators: Arc::default(),
@@ -124,7 +122,8 @@ impl Broker {
         self.runtime.tasks.spawn("old transactions", resolving);
         let measuring = self.clone().measure_storage(self.stop.signal());
         self.runtime.tasks.spawn("tenant storage", measuring);
-        runtime.tasks.spawn("sleeping topics", Arc::clone(&self.sleepers).run(self.stop.signal()));
+        let upkeep = sleepers::keep_up(Arc::clone(&self.served), self.stop.signal());
+        runtime.tasks.spawn("sleeping topics", upkeep);
     }
 
     /// Returns the addresses under which this broker is registered. Fails until it is.

@@ -23,13 +23,14 @@ impl BundleLog {
         if !replay(&self.services.ledgers, ledger, last).await?.has_content_of(&table) {
             return Err(failed(format!("the table differs from ledger {ledger} up to {last}")));
         }
-        let mut listed: Vec<u64> = table.rows_from("").flat_map(|(_, row)| row.ledgers).collect();
+        let mut listed: Vec<u64> =
+            table.rows.starting_at("").flat_map(|(_, row)| row.ledgers).collect();
         listed.sort_unstable();
         if !listed.iter().eq(table.ledgers.keys()) {
             return Err(failed("its virtual ledgers are not those that its topics list"));
         }
         let is_own = |topic: &str| self.bundle.holds_logged(topic) == Ok(true);
-        if let Some((topic, _)) = table.rows_from("").find(|(topic, _)| !is_own(topic)) {
+        if let Some((topic, _)) = table.rows.starting_at("").find(|(topic, _)| !is_own(topic)) {
             return Err(failed(format!("{topic} belongs to another bundle")));
         }
         let all = pieces(&table, &(0..=segment.number).collect(), 0);

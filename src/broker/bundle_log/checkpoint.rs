@@ -5,8 +5,9 @@ use bytes::Bytes;
 use prost::Message;
 
 use super::format::{Change, Checkpoint, CheckpointPart, LedgerRuns, Place, to_entries};
+use super::rows::Rows;
 use super::runs::Run;
-use super::table::{PackedRow, Table};
+use super::table::Table;
 use crate::domain::LedgerId;
 
 /// Returns the entries of a table's checkpoint: at least one.
@@ -18,7 +19,7 @@ pub(super) fn checkpoint(table: &Table, entry_bytes: usize) -> Vec<Bytes> {
     });
     let whole = Checkpoint {
         segments: table.segments.clone(),
-        rows: table.rows.iter().map(|row| row.bytes().to_vec()).collect(),
+        rows: table.rows.stored().map(<[u8]>::to_vec).collect(),
         ledgers: ledgers.collect(),
     };
     let (mut rest, mut entries) = (Bytes::from(whole.encode_to_vec()), Vec::new());
@@ -32,7 +33,7 @@ pub(super) fn checkpoint(table: &Table, entry_bytes: usize) -> Vec<Bytes> {
 
 fn restore(bytes: &[u8]) -> Result<Table, String> {
     let whole = Checkpoint::decode(bytes).map_err(|error| error.to_string())?;
-    let rows: Option<_> = whole.rows.into_iter().map(PackedRow::checked).collect();
+    let rows = Rows::from_stored(whole.rows).ok_or("a malformed row in a checkpoint")?;
     let run = |&[segment, entry, bytes, end]: &[u32; 4]| Run {
         place: Place { segment, entry, bytes },
         end,
@@ -41,7 +42,6 @@ fn restore(bytes: &[u8]) -> Result<Table, String> {
     let ledgers = whole.ledgers.into_iter().map(|LedgerRuns { ledger, runs }| {
         (ledger, runs.as_chunks().0.iter().map(run).collect::<Vec<_>>().into())
     });
-    let rows = rows.ok_or("a malformed row in a checkpoint")?;
     Ok(Table { segments: whole.segments, entries: 0, rows, ledgers: ledgers.collect(), runs })
 }
 

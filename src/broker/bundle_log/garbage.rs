@@ -66,7 +66,7 @@ pub(super) fn pieces(table: &Table, segments: &BTreeSet<u32>, entry_bytes: usize
     if segments.is_empty() {
         return pieces;
     }
-    for (topic, mut row) in table.rows_from("") {
+    for (topic, mut row) in table.rows.starting_at("") {
         let places = row.places().filter(|place| segments.contains(&place.segment));
         pieces.extend(places.map(|place| Piece::Content(topic.to_owned(), *place)));
     }

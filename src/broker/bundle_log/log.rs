@@ -10,6 +10,7 @@ use tokio::sync::oneshot;
 
 use super::format::Change;
 use super::record::LogRecord;
+use super::rows::SleepingTopics;
 use super::segment::Services;
 use super::table::{Table, TopicSummary};
 use crate::broker::managed_ledger::ManagedLedgerError;
@@ -123,6 +124,10 @@ impl BundleLog {
     /// Returns the number of its topics.
     pub(in crate::broker) fn topics(&self) -> u64 {
         self.table.lock().rows.len() as u64
+    }
+
+    pub(in crate::broker) fn sleeping(&self) -> SleepingTopics {
+        self.table.lock().rows.sleeping()
     }
 
     /// Returns true only if no other broker had taken the log over when this was called. Asks metadata

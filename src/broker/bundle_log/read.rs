@@ -49,7 +49,7 @@ impl BundleLog {
         &self,
         topic: &str,
     ) -> Result<Option<Bytes>, ManagedLedgerError> {
-        let row = self.table.lock().row(topic);
+        let row = self.table.lock().rows.get(topic);
         let Some(place) = row.and_then(|row| row.record) else { return Ok(None) };
         self.read_content(topic, place).await.map(Some)
     }

@@ -61,7 +61,7 @@ impl Share {
     }
 
     fn row(&self) -> Row {
-        self.log.table.lock().row(&self.topic).unwrap_or_default()
+        self.log.table.lock().rows.get(&self.topic).unwrap_or_default()
     }
 
     pub(in crate::broker) fn exists(&self) -> bool {

@@ -1,84 +1,15 @@
 //! The table of a bundle: its topics, and the places of everything that they have in the log. It is
 //! the result of the confirmed changes, in their order. Pure.
 
-use std::borrow::Borrow;
 use std::cell::LazyCell;
-use std::cmp::Ordering;
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
-
-use prost::Message;
+use std::collections::BTreeMap;
 
 use super::format::{
     Change, ListedSegment, Place, Record, Row, SleepNote, Tenure, Value, ValuePlaces,
 };
+use super::rows::Rows;
 use super::runs::{Run, Runs};
 use crate::domain::LedgerId;
-use crate::invariant;
-
-/// A name and its row in one allocation, as in a checkpoint. Compared by the name.
-#[derive(Clone, Debug)]
-pub(super) struct PackedRow(Box<[u8]>);
-
-impl PackedRow {
-    fn new(topic: &str, row: &Row) -> Self {
-        let length = (topic.len() as u16).to_le_bytes();
-        Self([&length, topic.as_bytes(), &row.encode_to_vec()].concat().into())
-    }
-
-    /// Takes a row of a checkpoint, unless it is malformed.
-    pub(super) fn checked(bytes: Vec<u8>) -> Option<Self> {
-        let packed = Self(bytes.into());
-        let (name, row) = packed.parts()?;
-        (str::from_utf8(name).is_ok() && Row::decode(row).is_ok()).then_some(packed)
-    }
-
-    pub(super) fn bytes(&self) -> &[u8] {
-        &self.0
-    }
-
-    fn parts(&self) -> Option<(&[u8], &[u8])> {
-        let (length, rest) = self.0.split_first_chunk()?;
-        rest.split_at_checked(usize::from(u16::from_le_bytes(*length)))
-    }
-
-    fn name(&self) -> &[u8] {
-        self.parts().unwrap_or_default().0
-    }
-
-    fn unpack(&self) -> (&str, Row) {
-        let (name, row) = self.parts().unwrap_or_default();
-        let (name, row) = (str::from_utf8(name), Row::decode(row));
-        invariant!(name.is_ok() && row.is_ok(), "a malformed row in memory: {name:?}");
-        (name.unwrap_or_default(), row.unwrap_or_default())
-    }
-}
-
-impl Borrow<[u8]> for PackedRow {
-    fn borrow(&self) -> &[u8] {
-        self.name()
-    }
-}
-
-impl Ord for PackedRow {
-    fn cmp(&self, other: &Self) -> Ordering {
-        self.name().cmp(other.name())
-    }
-}
-
-impl PartialOrd for PackedRow {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl PartialEq for PackedRow {
-    fn eq(&self, other: &Self) -> bool {
-        self.name() == other.name()
-    }
-}
-
-impl Eq for PackedRow {}
 
 /// The facts about a topic that are known without loading it.
 pub(in crate::broker) struct TopicSummary {
@@ -95,7 +26,7 @@ pub(super) struct Table {
     pub(super) segments: Vec<ListedSegment>,
     /// The entries in the last segment.
     pub(super) entries: u32,
-    pub(super) rows: BTreeSet<PackedRow>,
+    pub(super) rows: Rows,
     /// The virtual ledgers that rows list.
     pub(super) ledgers: BTreeMap<u64, Runs>,
     /// The number of all their runs.
@@ -130,8 +61,7 @@ impl Table {
             place.segment = *number.ok_or_else(|| format!("no segment has {place:?}"))?;
             Ok::<_, String>(())
         };
-        for packed in &source.rows {
-            let (topic, mut row) = packed.unpack();
+        for (topic, mut row) in source.rows.starting_at("") {
             if !is_own(topic)? {
                 continue;
             }
@@ -143,7 +73,7 @@ impl Table {
                 self.runs += runs.len();
                 self.ledgers.insert(*ledger, runs.into());
             }
-            if !self.rows.insert(PackedRow::new(topic, &row)) {
+            if self.rows.insert(topic, &row).is_some() {
                 return Err(format!("two sources have {topic}"));
             }
         }
@@ -167,19 +97,9 @@ impl Table {
         Some(LedgerId(self.segments[index].ledger))
     }
 
-    pub(super) fn row(&self, topic: &str) -> Option<Row> {
-        self.rows.get(topic.as_bytes()).map(|packed| packed.unpack().1)
-    }
-
-    /// Returns the rows from a name on, in the order of names.
-    pub(super) fn rows_from(&self, from: &str) -> impl Iterator<Item = (&str, Row)> {
-        let bounds = (Bound::Included(from.as_bytes()), Bound::Unbounded);
-        self.rows.range::<[u8], _>(bounds).map(PackedRow::unpack)
-    }
-
     /// Returns up to `limit` topics from a name on, and the name of the next one.
     pub(super) fn page(&self, from: &str, limit: usize) -> (Vec<TopicSummary>, Option<String>) {
-        let existing = self.rows_from(from).filter(|(_, row)| row.record.is_some());
+        let existing = self.rows.starting_at(from).filter(|(_, row)| row.record.is_some());
         let mut topics = existing.map(|(name, row)| TopicSummary {
             name: name.to_owned(),
             bytes: row.bytes,
@@ -231,11 +151,11 @@ impl Table {
                 Some(())
             }),
             Change::Import(topic) => {
-                let exists = self.row(topic).is_some_and(|row| row.record.is_some());
-                (!exists).then(|| drop(self.rows.replace(PackedRow::new(topic, &Row::default()))))
+                let exists = self.rows.get(topic).is_some_and(|row| row.record.is_some());
+                (!exists).then(|| drop(self.rows.insert(topic, &Row::default())))
             }
             Change::Delete(topic) => {
-                let (_, row) = self.rows.take(topic.as_bytes())?.unpack();
+                let row = self.rows.remove(topic)?;
                 row.ledgers.iter().for_each(|ledger| self.delete_ledger(*ledger));
                 Some(())
             }
@@ -252,13 +172,13 @@ impl Table {
         topic: &str,
         change: impl FnOnce(&mut Row) -> Option<()>,
     ) -> Option<()> {
-        let mut row = self.row(topic)?;
+        let mut row = self.rows.get(topic)?;
         change(&mut row)?;
-        self.rows.replace(PackedRow::new(topic, &row)).map(drop)
+        self.rows.insert(topic, &row).map(drop)
     }
 
     fn set_record(&mut self, record: &Record, place: Place) {
-        let Row { ledgers: before, values, .. } = self.row(&record.topic).unwrap_or_default();
+        let Row { ledgers: before, values, .. } = self.rows.get(&record.topic).unwrap_or_default();
         let ledgers = record.ledgers.clone();
         for unlisted in before.into_iter().filter(|one| ledgers.binary_search(one).is_err()) {
             self.delete_ledger(unlisted);
@@ -267,7 +187,7 @@ impl Table {
             self.ledgers.entry(*ledger).or_insert_with(|| Vec::new().into());
         }
         let row = Row { record: Some(place), ledgers, bytes: record.bytes, values, note: None };
-        self.rows.replace(PackedRow::new(&record.topic, &row));
+        self.rows.insert(&record.topic, &row);
     }
 
     fn delete_ledger(&mut self, ledger: u64) {
@@ -278,7 +198,7 @@ impl Table {
     pub(super) fn needed(&self) -> BTreeMap<u32, u64> {
         let mut needed = BTreeMap::new();
         let mut count = |place: Place| *needed.entry(place.segment).or_default() += place.weight();
-        for (_, mut row) in self.rows_from("") {
+        for (_, mut row) in self.rows.starting_at("") {
             row.places().for_each(|place| count(*place));
         }
         self.ledgers.values().flat_map(Runs::all).for_each(|run| count(run.place));
@@ -287,7 +207,6 @@ impl Table {
 
     /// Returns whether both have the same topics with the same places.
     pub(super) fn has_content_of(&self, other: &Self) -> bool {
-        self.rows.iter().map(PackedRow::bytes).eq(other.rows.iter().map(PackedRow::bytes))
-            && (&self.ledgers, self.runs) == (&other.ledgers, other.runs)
+        (&self.rows, &self.ledgers, self.runs) == (&other.rows, &other.ledgers, other.runs)
     }
 }

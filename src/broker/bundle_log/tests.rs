@@ -7,10 +7,11 @@ use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::checkpoint::{Replay, checkpoint};
-use super::format::{Change, Entries, Moved, Place, Record, SleepNote, Value, to_entries};
+use super::format::{Change, Entries, Moved, Place, Record, Sleep, SleepNote, Value, to_entries};
 use super::garbage::{Piece, pieces, survey};
 use super::pipeline::Pipeline;
 use super::record::LogRecord;
+use super::rows::SleepingTopics;
 use super::runs::Span;
 use super::table::Table;
 use super::takeover::Origin;
@@ -23,6 +24,7 @@ struct TopicModel {
     record: Bytes,
     value: Vec<Bytes>,
     ledgers: BTreeMap<u64, Vec<Bytes>>,
+    is_asleep: bool,
 }
 
 /// A log whose segments are in memory, with what it should hold.
@@ -92,9 +94,9 @@ impl Model {
                 }
                 self.last_id += 1;
                 model.ledgers.insert(self.last_id, Vec::new());
-                model.record = content.clone();
+                (model.record, model.is_asleep) = (content.clone(), false);
                 let ledgers = model.ledgers.keys().copied().collect();
-                Change::Record(Record { topic, content, ledgers, bytes: 0 })
+                Change::Record(Record { topic, content, ledgers, bytes: 7 })
             }
             (3, _) => {
                 self.topics.remove(&topic);
@@ -112,6 +114,10 @@ impl Model {
                 model.value = vec![content];
                 Change::Put(value)
             }
+            (8, _) => {
+                model.is_asleep = true;
+                Change::Sleep(Sleep { topic, note: SleepNote { backlog: 3, ..Default::default() } })
+            }
             (_, Some((ledger, stored))) => {
                 let (first, payloads) =
                     (stored.len() as u32, vec![content; usize::from(kind % 2) + 1]);
@@ -126,18 +132,22 @@ impl Model {
         let table = replayed(&self.segments[&self.table.segments.last().unwrap().number]).unwrap();
         assert!(table.has_content_of(&self.table));
         let messages = |id: &u64| (*id, self.payloads(*id, table.ledgers[id].spans_from(0)));
-        let found = table.rows_from("").map(|(name, row)| {
+        let found = table.rows.starting_at("").map(|(name, row)| {
             let parts = row.values.iter().flat_map(|value| &value.parts);
             let topic = TopicModel {
                 record: self.content(row.record.unwrap()),
                 value: parts.map(|place| self.content(*place)).collect(),
                 ledgers: row.ledgers.iter().map(messages).collect(),
+                is_asleep: row.note.is_some(),
             };
             (name.to_owned(), topic)
         });
         assert_eq!(found.collect::<BTreeMap<_, _>>(), self.topics);
         let listed: usize = self.topics.values().map(|topic| topic.ledgers.len()).sum();
         assert_eq!(table.ledgers.len(), listed);
+        let topics = self.topics.values().filter(|topic| topic.is_asleep).count() as u64;
+        let sleeping = SleepingTopics { topics, bytes: 7 * topics, backlog: 3 * topics };
+        assert_eq!(table.rows.sleeping(), sleeping);
     }
 }
 
@@ -152,15 +162,15 @@ proptest! {
 
     #[test]
     fn the_table_finds_everything_after_rolls_copies_and_deletions(
-        steps in proptest::collection::vec((0..18_u8, 0..3_u8), 150),
+        steps in proptest::collection::vec((0..19_u8, 0..3_u8), 150),
     ) {
         let mut model = Model::default();
         model.roll();
         for (number, (kind, topic)) in steps.into_iter().enumerate() {
             match kind {
-                13 | 14 => model.roll(),
-                15 | 16 => model.collect_garbage(),
-                17 => std::mem::take(&mut model.copies).iter().for_each(|one| _ = model.write(one)),
+                14 | 15 => model.roll(),
+                16 | 17 => model.collect_garbage(),
+                18 => std::mem::take(&mut model.copies).iter().for_each(|one| _ = model.write(one)),
                 _ => model.change_topic(kind, format!("t{topic}"), number.to_string().into()),
             }
             model.check();

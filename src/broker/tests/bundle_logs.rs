@@ -7,7 +7,7 @@ use super::cluster::{consumer, producer};
 use super::sinks::{pause, probe, until};
 use super::{Cluster, ConsumerProbe, in_runtime, options, publish};
 use crate::broker::{
-    BrokerError, InitialPosition, Policies, PolicyLevel, SkipTo, SubscriptionType, Topic,
+    BrokerError, InitialPosition, Policies, PolicyLevel, SkipTo, SubscriptionType, Topic, sleepers,
 };
 use crate::domain::{BookieId, FormatLevel, Formats, Position, TopicName};
 use crate::ledger::testing::in_one_thread;
@@ -147,9 +147,10 @@ fn a_sleeping_topic_is_listed_and_follows_a_new_policy() {
         let broker = &cluster.broker;
         store(&subscribed(&cluster).await, 0..3).await;
         let backlog_asleep = async || {
-            until("sleep", || broker.loaded_topics().is_empty().then_some(())).await;
-            broker.sleepers.round().await;
-            broker.sleeping_topics()[name().namespace()].backlog
+            sleepers::round(&broker.served).await;
+            let sums = || broker.sleeping_topics()[name().namespace()];
+            let is_asleep = || broker.loaded_topics().is_empty() && sums().topics == 1;
+            until("sleep", || is_asleep().then(|| sums().backlog)).await
         };
         assert_eq!(backlog_asleep().await, 3);
         assert_eq!(broker.topics(name().namespace()).await.unwrap(), [name()]);

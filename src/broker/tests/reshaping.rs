@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::bundle_logs::{expect_backlog, name, raised, store, subscribed};
 use super::cluster::producer;
-use super::sinks::pause;
+use super::sinks::{pause, until};
 use super::{Cluster, publish};
 use crate::broker::ownership::{Division, is_owned_still, load_division};
 use crate::broker::{Bundle, InitialPosition, Reshape};
@@ -99,6 +99,30 @@ fn topics_keep_their_messages_through_splits_and_merges() {
         for topic in &topics {
             expect_backlog(&owner.topic(topic).await, 0..30).await;
         }
+    });
+}
+
+#[test]
+fn sleeping_topics_are_counted_as_soon_as_an_heir_has_its_log() {
+    in_one_thread(|| async {
+        let mut source = eager();
+        source.change(|config| config.sharing.topic_sleep_time = Duration::ZERO);
+        let source = source.another();
+        let (whole, topics) = neighbours(&source).await;
+        for topic in &topics {
+            fill(&source, topic, 0..3).await;
+        }
+        let asleep = |cluster: &Cluster| {
+            let sums = cluster.broker.sleeping_topics().remove(name().namespace());
+            sums.map_or((0, 0), |sums| (sums.topics, sums.backlog))
+        };
+        until("sleep", || (asleep(&source) == (2, 6)).then_some(())).await;
+        split(&source, &whole).await;
+        let heir = next_owner(&source).await;
+        heir.broker.topics(name().namespace()).await.unwrap();
+        assert_eq!(asleep(&heir), (2, 6));
+        let _awake = producer(&heir.topic(&topics[0]).await).await;
+        assert_eq!(asleep(&heir), (1, 3));
     });
 }
 
