@@ -3,17 +3,15 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use prost::Message;
-use prost::encoding::encoded_len_varint;
+use prost::encoding::{encode_varint, encoded_len_varint};
 
 use super::command::Command;
 use super::proto;
 use crate::domain::Position;
 
 const MAGIC_CHECKSUM: u16 = 0x0e01;
-const SEND_RECEIPT: u8 = 7;
-const MESSAGE: u8 = 9;
-/// Room for the sizes of a frame and ten fields of up to eleven bytes.
-const FIELDS_BYTES_MAX: usize = 128;
+const SEND_RECEIPT: u64 = 7;
+const MESSAGE: u64 = 9;
 
 /// Appends the frame of a command without payload.
 pub fn encode_command(command: &Command, buffer: &mut BytesMut) {
@@ -52,70 +50,37 @@ fn number_length(value: u64) -> usize {
     1 + encoded_len_varint(value)
 }
 
+/// Appends field `field` (below 16) with a varint value.
+fn put_number(field: u8, value: u64, buffer: &mut BytesMut) {
+    buffer.put_u8(field << 3);
+    encode_varint(value, buffer);
+}
+
 fn message_id_length(position: Position, partition: Option<u32>) -> usize {
     number_length(position.ledger.0)
         + number_length(position.entry.0 as u64)
         + partition.map_or(0, |partition| number_length(u64::from(partition)))
 }
 
-/// Encoded fields on the stack. A buffer would check its capacity for each byte.
-struct Fields {
-    bytes: [u8; FIELDS_BYTES_MAX],
-    length: usize,
+fn put_message_id(position: Position, partition: Option<u32>, buffer: &mut BytesMut) {
+    put_number(1, position.ledger.0, buffer);
+    put_number(2, position.entry.0 as u64, buffer);
+    if let Some(partition) = partition {
+        put_number(3, u64::from(partition), buffer);
+    }
 }
 
-impl Fields {
-    const fn new() -> Self {
-        Self { bytes: [0; FIELDS_BYTES_MAX], length: 0 }
-    }
-
-    /// Begins with the envelope of a command with a number below 16, a body of `body` bytes, and
-    /// `payload` bytes after it.
-    fn envelope(number: u8, body: usize, payload: usize) -> Self {
-        let size = 3 + encoded_len_varint(body as u64) + body;
-        let mut fields = Self { length: 8, ..Self::new() };
-        fields.bytes[..4].copy_from_slice(&((4 + size + payload) as u32).to_be_bytes());
-        fields.bytes[4..8].copy_from_slice(&(size as u32).to_be_bytes());
-        fields.number(1, number.into());
-        fields.nested(number, body);
-        fields
-    }
-
-    /// Appends a tag of one byte and a varint.
-    #[inline]
-    fn put(&mut self, tag: u8, mut value: u64) {
-        self.bytes[self.length] = tag;
-        let mut at = self.length + 1;
-        while value >= 0x80 {
-            self.bytes[at] = value as u8 | 0x80;
-            (at, value) = (at + 1, value >> 7);
-        }
-        self.bytes[at] = value as u8;
-        self.length = at + 1;
-    }
-
-    /// Appends field `field` (below 16) with a varint value.
-    fn number(&mut self, field: u8, value: u64) {
-        self.put(field << 3, value);
-    }
-
-    /// Begins field `field` (below 16) with a message of `length` bytes.
-    fn nested(&mut self, field: u8, length: usize) {
-        self.put(field << 3 | 2, length as u64);
-    }
-
-    fn message_id(&mut self, position: Position, partition: Option<u32>) {
-        self.number(1, position.ledger.0);
-        self.number(2, position.entry.0 as u64);
-        if let Some(partition) = partition {
-            self.number(3, u64::from(partition));
-        }
-    }
-
-    /// Moves the fields to the end of a buffer.
-    fn flush(&mut self, buffer: &mut BytesMut) {
-        buffer.extend_from_slice(&self.bytes[..std::mem::take(&mut self.length)]);
-    }
+/// Appends the envelope of a command with a number below 16, a body of `body` bytes, and `payload`
+/// bytes after it.
+fn put_envelope(number: u64, body: usize, payload: usize, buffer: &mut BytesMut) {
+    let size = 3 + encoded_len_varint(body as u64) + body;
+    buffer.reserve(8 + size);
+    buffer.put_u32((4 + size + payload) as u32);
+    buffer.put_u32(size as u32);
+    buffer.put_u8(1 << 3);
+    buffer.put_u8(number as u8);
+    buffer.put_u8((number << 3 | 2) as u8);
+    encode_varint(body as u64, buffer);
 }
 
 /// Appends a SEND_RECEIPT. The partition is omitted; clients add it themselves.
@@ -132,15 +97,15 @@ pub fn encode_send_receipt(
         + number_length(id as u64)
         + id
         + highest_sequence_id.map_or(0, number_length);
-    let mut fields = Fields::envelope(SEND_RECEIPT, body, 0);
-    fields.number(1, producer_id);
-    fields.number(2, sequence_id);
-    fields.nested(3, id);
-    fields.message_id(position, None);
+    put_envelope(SEND_RECEIPT, body, 0, buffer);
+    put_number(1, producer_id, buffer);
+    put_number(2, sequence_id, buffer);
+    buffer.put_u8(3 << 3 | 2);
+    encode_varint(id as u64, buffer);
+    put_message_id(position, None, buffer);
     if let Some(highest) = highest_sequence_id {
-        fields.number(4, highest);
+        put_number(4, highest, buffer);
     }
-    fields.flush(buffer);
 }
 
 /// The header fields of a MESSAGE.
@@ -169,19 +134,18 @@ pub fn encode_message_head(head: &MessageHead<'_>, entry_length: usize, buffer: 
         }
         + head.ack_set.iter().map(|word| number_length(*word)).sum::<usize>()
         + head.consumer_epoch.map_or(0, number_length);
-    let mut fields = Fields::envelope(MESSAGE, body, entry_length);
-    fields.number(1, head.consumer_id);
-    fields.nested(2, id);
-    fields.message_id(head.position, head.partition);
+    put_envelope(MESSAGE, body, entry_length, buffer);
+    put_number(1, head.consumer_id, buffer);
+    buffer.put_u8(2 << 3 | 2);
+    encode_varint(id as u64, buffer);
+    put_message_id(head.position, head.partition, buffer);
     if head.redelivery_count > 0 {
-        fields.number(3, u64::from(head.redelivery_count));
+        put_number(3, u64::from(head.redelivery_count), buffer);
     }
     for word in head.ack_set {
-        fields.flush(buffer);
-        fields.number(4, *word);
+        put_number(4, *word, buffer);
     }
     if let Some(epoch) = head.consumer_epoch {
-        fields.number(5, epoch);
+        put_number(5, epoch, buffer);
     }
-    fields.flush(buffer);
 }
