@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 
 use super::ledger_state::LedgerState;
-use super::read_pace::ReadPace;
+use super::read_pace::{REST, ReadPace};
 use super::record::{RecordKind, split_any_record};
 use super::shared::Shared;
 use super::storage::Run;
@@ -49,7 +49,7 @@ async fn read_run(
     let mut budget = ReadBudget::new(request.entries_max, request.bytes_max);
     let mut entries = Vec::new();
     let mut failed_attempts = 0;
-    let mut pace = ReadPace::new(shared);
+    let mut pace = ReadPace::new(shared.config.read_step_bytes, shared.journal_load());
     loop {
         // The cache must be searched before the index: a flush adds runs to the index before it
         // empties the half, so in this order an entry is always found in at least one of the two.
@@ -141,17 +141,25 @@ async fn read_part(
     run: &Run,
     first: EntryId,
     ahead: u64,
-    pace: &mut ReadPace<'_>,
+    pace: &mut ReadPace,
     budget: &mut ReadBudget,
     out: &mut Vec<Entry>,
 ) -> Result<bool, ReadError> {
     let entries_max = if ahead > 0 { u32::MAX } else { budget.entries };
     let bytes_max = ahead.max(budget.bytes + budget.bytes / 8);
     let file = shared.logs.open(run.log).await.map_err(unknown)?;
-    let (start, length, _) = run.part(first, entries_max, bytes_max);
+    let whole @ (start, length, _) = run.part(first, entries_max, bytes_max);
     let is_cached = || file.is_cached(run.offset_of(start + length).saturating_sub(1));
-    let granted = pace.grant(length.into(), is_cached).await;
-    let (start, length, mut wanted) = run.part(first, entries_max, granted);
+    let (start, length, mut wanted) = loop {
+        match pace.grant(length.into(), shared.journal_load(), is_cached) {
+            Some(granted) if granted == u64::from(length) => break whole,
+            Some(granted) => break run.part(first, entries_max, granted),
+            None => {
+                reached!("bookie: a large read waits for the journal");
+                shared.runtime.clock.sleep(REST).await;
+            }
+        }
+    };
     let pieces = read_records(shared, &file, run, start, start + length).await?;
     let (mut rest, mut at, mut left) = (&pieces[..], 0, length as usize);
     while wanted < run.end && left > 0 {
@@ -237,7 +245,7 @@ fn corrupt(
 pub(super) async fn read_whole_run(shared: &Shared, run: &Run) -> Result<Vec<Entry>, ReadError> {
     let mut entries = Vec::new();
     let mut next = run.first;
-    let mut pace = ReadPace::new(shared);
+    let mut pace = ReadPace::new(shared.config.read_step_bytes, shared.journal_load());
     while next < run.end {
         let mut budget = ReadBudget::new(u32::MAX, u32::MAX);
         let mut part = Vec::new();

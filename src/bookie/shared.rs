@@ -4,11 +4,13 @@ use std::collections::BTreeSet;
 use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::time::Duration;
 
 use super::journal::JournalQueue;
 use super::kept_files::KeptFiles;
 use super::ledger_state::{LedgerInfo, LedgerState, LedgerTable};
 use super::read_cache::ReadCache;
+use super::read_pace::JournalLoad;
 use super::space::Spaces;
 use super::storage::{EntryLogs, LocationIndex, Placement};
 use super::write_cache::WriteCache;
@@ -161,6 +163,16 @@ impl Shared {
     /// Returns the queue of a ledger's journal.
     pub fn journal_of(&self, ledger: &LedgerState) -> &JournalQueue {
         &self.journals[ledger.journal]
+    }
+
+    pub fn journal_load(&self) -> JournalLoad {
+        let (journals, now) = (self.journals.iter(), self.runtime.clock.now());
+        let synced_at = journals.clone().filter_map(|one| *one.synced_at.lock()).max();
+        JournalLoad {
+            written: journals.clone().map(|one| one.bytes_written.load(Ordering::Relaxed)).sum(),
+            has_work: journals.clone().any(|one| one.bytes() > 0),
+            idle: synced_at.map_or(Duration::MAX, |at| now.since(at)),
+        }
     }
 
     /// Returns the place for a ledger's entries, or `None` if the ledger is deleted.

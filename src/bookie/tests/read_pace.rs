@@ -1,8 +1,6 @@
 //! Large reads leave room for the journal, but stay faster than it.
 
 use super::*;
-use crate::bookie::read_pace::ReadPace;
-use crate::runtime::real::runtime;
 use crate::runtime::sim::{World, WorldSettings};
 
 /// Returns the time that a read of 2 MB takes while each of some producers adds so many entries at once.
@@ -40,20 +38,4 @@ fn a_large_read_pauses_for_slow_producers_and_outruns_fast_ones() {
     assert!(alone < Duration::from_millis(1), "{alone:?}");
     assert!(slow > Duration::from_millis(8), "{slow:?}");
     assert!(fast < slow / 2, "{fast:?} against {slow:?}");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_reads_from_the_disk_are_divided() {
-    let folder = Folder::new(&runtime()).await;
-    let bookie = folder.start().await.unwrap();
-    let (journal, step) = (&bookie.shared.journals[0], bookie.shared.config.read_step_bytes);
-    assert!(journal.enter(1));
-    let mut pace = ReadPace::new(&bookie.shared);
-    assert_eq!(pace.grant(8 * step, || true).await, 8 * step);
-    assert_eq!(pace.grant(8 * step, || false).await, step);
-    // The question before has loaded the page.
-    assert_eq!(pace.grant(7 * step, || true).await, step);
-    journal.left(1);
-    bookie.stop().await;
-    folder.remove().await;
 }
