@@ -32,11 +32,11 @@ pub(super) fn tell_damage(
             }
         }
     };
-    drop(runtime.tasks.spawn("bookie damage", async move {
+    runtime.tasks.detach("bookie damage", async move {
         tokio::select! {
             biased;
             () = stop.triggered() => {}
             () = telling => {}
         }
-    }));
+    });
 }

@@ -168,13 +168,13 @@ impl AdminFrontend {
         let limits = connection::Limits::of(&state.config);
         let (connections, stop) = (state.connections.clone(), shutdown.signal());
         // The task ends with `stop` or with the node's tasks.
-        drop(runtime.tasks.spawn("admin listener", async move {
+        runtime.tasks.detach("admin listener", async move {
             let serve = |accepted, open| {
                 let router = router.get_or_init(|| routes::router(Arc::clone(&shared))).clone();
                 connection::serve(clock.clone(), accepted, router, limits, open)
             };
             connections.serve(listener, stop, serve).await;
-        }));
+        });
         Self { address, state, shutdown }
     }
 

@@ -122,7 +122,7 @@ pub(super) async fn start_proxy(
     let address = listener.local_address();
     let port = address.rsplit(':').next().and_then(|text| text.parse().ok()).unwrap_or(0);
     let place = Place { runtime: runtime.clone(), links: Arc::clone(links), node, port, target };
-    drop(runtime.tasks.spawn("chaos proxy", accept(place, listener)));
+    runtime.tasks.detach("chaos proxy", accept(place, listener));
     Ok(address)
 }
 
@@ -140,7 +140,7 @@ async fn accept(place: Place, listener: Listener) {
         match listener.accept().await {
             Ok(accepted) => {
                 let carrying = carry(place.clone(), accepted);
-                drop(place.runtime.tasks.spawn("chaos connection", carrying));
+                place.runtime.tasks.detach("chaos connection", carrying);
             }
             Err(error) => {
                 tracing::warn!(%error, "proxy failed to accept a connection");

@@ -50,21 +50,21 @@ impl RepairService {
         });
         let (tasks, audited, stopped) =
             (&environment.runtime.tasks, Arc::clone(&environment), stop.clone());
-        drop(tasks.spawn("auditor", async move {
+        tasks.detach("auditor", async move {
             tokio::select! {
                 biased;
                 () = stopped.triggered() => {}
                 () = Auditor::new(&audited).run() => {}
             }
-        }));
+        });
         let (repaired, stopped) = (Arc::clone(&environment), stop.clone());
-        drop(tasks.spawn("replicator", async move {
+        tasks.detach("replicator", async move {
             tokio::select! {
                 biased;
                 () = stopped.triggered() => {}
                 () = Replicator::new(&repaired).run() => {}
             }
-        }));
+        });
         Self { stats }
     }
 
@@ -78,7 +78,7 @@ impl RepairService {
         let stats = Arc::new(RepairStats::default());
         let (counted, clock, stop) = (Arc::clone(&stats), runtime.clock.clone(), stop.clone());
         let markers = Markers::new(metadata);
-        drop(runtime.tasks.spawn("repair watch", async move {
+        runtime.tasks.detach("repair watch", async move {
             loop {
                 tokio::select! {
                     biased;
@@ -89,7 +89,7 @@ impl RepairService {
                     counted.set_under_replicated(marked.len());
                 }
             }
-        }));
+        });
         Self { stats }
     }
 

@@ -138,7 +138,7 @@ impl SimNode {
         }
         let runtime = self.runtime();
         let future = main(runtime.clone());
-        drop(runtime.tasks.spawn("main", future));
+        runtime.tasks.detach("main", future);
         true
     }
 
