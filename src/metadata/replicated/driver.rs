@@ -342,7 +342,9 @@ impl Driver {
         let passed = now.since(self.observed).min(self.config.tick);
         self.observed = now;
         if self.machine.role() == Role::Leader {
-            self.logical += passed;
+            // The store may have been behind at the election: after a start it has only the snapshot.
+            let applied = Duration::from_millis(self.shared.visible().store.now_ms());
+            self.logical = self.logical.max(applied) + passed;
         }
     }
 

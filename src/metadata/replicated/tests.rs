@@ -297,6 +297,26 @@ async fn start_alone(node: &SimNode) -> ReplicatedMetadata {
     ReplicatedMetadata::start(node.runtime(), config).await.unwrap()
 }
 
+#[test]
+fn a_session_ends_in_time_after_a_restart() {
+    World::run(1, WorldSettings::default(), |world| async move {
+        let node = world.create_node("metadata", "metadata");
+        let (store, second) = (start_alone(&node).await, Duration::from_secs(1));
+        let session = store.open_session(3 * second).await.unwrap();
+        store.put("/b", value(1), Expect::Absent, Some(session)).await.unwrap();
+        for _ in 0..60 {
+            world.sleep(second).await;
+            store.keep_alive(session).await.unwrap();
+        }
+        node.crash();
+        let store = start_alone(&node).await;
+        world.sleep(2 * second).await;
+        assert!(store.get("/b").await.unwrap().is_some());
+        world.sleep(2 * second).await;
+        assert_eq!(store.get("/b").await.unwrap(), None);
+    });
+}
+
 /// A group whose sync failed is read back after the crash. From then on it counts, and a power loss must
 /// not remove it from below newer groups.
 #[test]
