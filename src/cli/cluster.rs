@@ -4,10 +4,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use toml::Table;
 
 use super::output::{print_error, print_line, table};
-use super::{FAILED, GOOD};
+use super::settings::Source;
+use super::{FAILED, GOOD, USAGE};
 use crate::lab::local_cluster::{
     ClusterError, Layout, LocalCluster, NodeLayout, Reach, WorkFolder,
 };
@@ -29,11 +29,13 @@ enum Action {
     ///
     /// Prints the addresses of all nodes and then the word `ready`. Stops all nodes on SIGINT and
     /// SIGTERM. If a node ends, its log file is printed; the node is not restarted. Each entry is
-    /// stored on three nodes, or on all nodes if there are fewer.
+    /// stored on three nodes, or on all nodes if there are fewer. Settings in SEAWALL_… variables
+    /// apply to every node.
     ///
     /// Examples:
     ///   seawall cluster local
     ///   seawall cluster local --nodes 5 --data /tmp/five
+    ///   SEAWALL_FORMAT_LEVEL=7 seawall cluster local
     #[command(verbatim_doc_comment)]
     Local(LocalCommand),
 }
@@ -72,7 +74,13 @@ async fn local(options: &LocalCommand) -> Result<u8, ClusterError> {
     let layout = Layout::of_folder(folder.path(), usize::from(options.nodes))?;
     let direct =
         |node: &NodeLayout| Reach { rpc: node.rpc_address(), pulsar: node.pulsar_address() };
-    layout.write(direct, &Table::new())?;
+    match Source::read(None).into_additions(&layout.table(&layout.nodes[0], &direct)) {
+        Ok(shared) => layout.write(direct, &shared)?,
+        Err(problems) => {
+            print_error(&problems);
+            return Ok(USAGE);
+        }
+    }
     let mut cluster = LocalCluster::launch(&runtime, &layout)?;
     tokio::select! {
         biased;
@@ -126,7 +134,7 @@ fn addresses(cluster: &mut LocalCluster) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::settings::Source;
+    use toml::Table;
 
     #[test]
     #[allow(clippy::disallowed_methods, reason = "removes the files of this test")]

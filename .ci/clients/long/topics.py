@@ -92,10 +92,6 @@ def longest_wait(producer, stop):
 def main(topics=1_000_000, bundles=4):
     os.environ["SEAWALL_FORMAT_LEVEL"] = "7"
     with tempfile.TemporaryDirectory() as folder, LocalCluster(folder) as cluster:
-        # `cluster local` passes no settings on to its nodes.
-        for node in cluster.nodes:
-            node.stop()
-            node.start()
         admin(cluster.nodes[0], "PUT", f"/admin/v2/namespaces/{NAMESPACE}", {"bundles": {"numBundles": bundles}})
         # Without retention, busy topics lose their first message at the next trim.
         forever = {"retentionTimeInMinutes": -1, "retentionSizeInMB": -1}

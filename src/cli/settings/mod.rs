@@ -153,6 +153,28 @@ impl Source {
         self.given.insert(key, Given { value, origin });
     }
 
+    /// Returns the given values as the content of a configuration file, to be added to `generated`. Those
+    /// that it has already are refused.
+    pub(crate) fn into_additions(self, generated: &Table) -> Result<Table, Problems> {
+        let Self { mut given, mut problems, .. } = self;
+        each_value(generated, "", &mut |key, _| {
+            if let Some(Given { origin, .. }) = given.remove(&key) {
+                problems.push(Problem::Generated { origin, key });
+            }
+        });
+        let mut table = Table::new();
+        for (key, Given { value, .. }) in given {
+            let Some((section, name)) = key.split_once('.') else {
+                table.insert(key, value);
+                continue;
+            };
+            if let Value::Table(section) = table.entry(section).or_insert(Table::new().into()) {
+                section.insert(name.to_owned(), value);
+            }
+        }
+        if problems.is_empty() { Ok(table) } else { Err(Problems(problems)) }
+    }
+
     /// Applies all values to the defaults and checks the result.
     pub(crate) fn finish(self) -> Result<Effective, Problems> {
         let Self { given, mut problems, .. } = self;

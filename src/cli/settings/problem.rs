@@ -47,6 +47,8 @@ pub(crate) enum Problem {
     },
     #[error("{origin}: {key} = {value}: {reason}; allowed: {allowed}")]
     BadValue { origin: Origin, key: String, value: String, reason: String, allowed: String },
+    #[error("{origin}: {key} cannot be given, because this command chooses it for each node")]
+    Generated { origin: Origin, key: String },
 }
 
 impl Problem {

@@ -16,6 +16,22 @@ fn from_variables(variable: &dyn Fn(&str) -> Option<String>) -> Result<Effective
 }
 
 #[test]
+fn variables_are_added_to_a_generated_file_but_change_nothing_in_it() {
+    let additions = |variables: &[(&str, &str)]| {
+        let mut source = Source::empty();
+        let find = |name: &str| variables.iter().find(|(known, _)| *known == name);
+        source.add_variables(&|name| Some(find(name)?.1.to_owned()));
+        let generated = "pulsar.port = 1".parse().unwrap();
+        source.into_additions(&generated).map_err(|problems| problems.to_string())
+    };
+    let added = additions(&[("SEAWALL_FORMAT_LEVEL", "7"), ("SEAWALL_BROKER_CLUSTER", "a\"b")]);
+    assert_eq!(added, Ok("format_level = 7\n[broker]\ncluster = 'a\"b'".parse().unwrap()));
+    for (name, value) in [("SEAWALL_PULSAR_PORT", "6650"), ("SEAWALL_FORMAT_LEVEL", "high")] {
+        assert!(additions(&[(name, value)]).unwrap_err().contains(name));
+    }
+}
+
+#[test]
 fn every_key_can_be_set_by_a_variable() {
     let variable = |name: &str| match name {
         "SEAWALL_PULSAR_PORT" => Some("7000".to_owned()),

@@ -157,7 +157,8 @@ impl Layout {
         Ok(())
     }
 
-    fn table(&self, node: &NodeLayout, reach: &impl Fn(&NodeLayout) -> Reach) -> Table {
+    /// Returns the settings that place a node in this cluster.
+    pub fn table(&self, node: &NodeLayout, reach: &impl Fn(&NodeLayout) -> Reach) -> Table {
         let text = |text: &str| Value::String(text.to_owned());
         let section = |keys: Vec<(&str, Value)>| {
             let keys = keys.into_iter().map(|(key, value)| (key.to_owned(), value));
