@@ -36,6 +36,7 @@ async fn pairs_are_found_in_order(place: Place) {
     drop(index);
     let index = indexes.open(&path).await.unwrap();
     assert_eq!(index.get(&key(60)).unwrap(), Some(value(2)));
+    assert_eq!(index.at_or_below(&key(69)).unwrap(), Some((value(60), value(2))));
     drop(index);
     indexes.destroy(&path).await.unwrap();
     indexes.destroy(&path).await.unwrap();

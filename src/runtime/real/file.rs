@@ -20,6 +20,8 @@ use crate::runtime::{DiskOperation, DiskResult, FileDriver};
 const VECTORS_MAX: usize = 512;
 /// Address, offset and length of a direct write must be multiples of this.
 const DIRECT_ALIGNMENT: usize = 4096;
+/// Reads up to this size are tried on the caller's thread first. A thread switch costs more than the copy.
+const INLINE_READ_MAX: usize = 64 * 1024;
 
 pub(super) struct OpenFile {
     shared: Arc<Shared>,
@@ -75,6 +77,12 @@ impl Shared {
         }
         buffer.truncate(length);
         Ok(buffer.into())
+    }
+
+    /// Fills a buffer from the page cache and never waits for the disk. Returns false if a part is missing.
+    fn read_cached(&self, offset: u64, buffer: &mut [u8]) -> bool {
+        let (length, buffers) = (buffer.len(), &mut [IoSliceMut::new(buffer)]);
+        rustix::io::preadv2(&self.file, buffers, offset, ReadWriteFlags::NOWAIT) == Ok(length)
     }
 
     fn write(&self, mut offset: u64, mut buffers: Vec<Bytes>) -> DiskResult<()> {
@@ -153,13 +161,20 @@ impl Shared {
 #[async_trait]
 impl FileDriver for OpenFile {
     async fn read_at(&self, offset: u64, length: usize) -> DiskResult<Bytes> {
+        // A dedicated thread may still have writes to perform.
+        if self.thread.is_none() && length <= INLINE_READ_MAX {
+            let mut buffer = vec![0; length];
+            if self.shared.read_cached(offset, &mut buffer) {
+                // Lets other tasks run while the caller reads in a loop.
+                tokio::task::coop::consume_budget().await;
+                return Ok(buffer.into());
+            }
+        }
         self.run(move |shared| shared.read(offset, length)).await
     }
 
     fn is_cached(&self, offset: u64) -> bool {
-        let mut byte = [0];
-        let buffers = &mut [IoSliceMut::new(&mut byte)];
-        rustix::io::preadv2(&self.shared.file, buffers, offset, ReadWriteFlags::NOWAIT).is_ok()
+        self.shared.read_cached(offset, &mut [0])
     }
 
     async fn write_at(&self, offset: u64, buffers: Vec<Bytes>) -> DiskResult<()> {
@@ -207,5 +222,30 @@ impl FileDriver for OpenFile {
                 .map_err(|error| disk_error(DiskOperation::SetLength, &shared.path, error))
         })
         .await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_read_is_complete_if_only_a_part_is_in_the_page_cache() {
+        let path = std::env::temp_dir().join(format!("seawall-half-cached-{}", std::process::id()));
+        let content: Vec<u8> = (0..INLINE_READ_MAX).map(|at| (at % 251) as u8 + 1).collect();
+        let file = File::options().read(true).write(true).create_new(true).open(&path).unwrap();
+        std::fs::remove_file(&path).unwrap();
+        // Written page by page, so that the kernel can drop single pages.
+        for (page, bytes) in (0..).zip(content.chunks(4096)) {
+            file.write_all_at(bytes, page * 4096).unwrap();
+        }
+        file.sync_data().unwrap();
+        let half = INLINE_READ_MAX / 2;
+        rustix::fs::fadvise(&file, half as u64, None, rustix::fs::Advice::DontNeed).unwrap();
+        let file = OpenFile::new(file, None, path, None);
+        assert_eq!(file.read_at(0, INLINE_READ_MAX).await.unwrap(), content);
+        // The end of the file makes a read short in the same way.
+        assert_eq!(file.read_at(half as u64, INLINE_READ_MAX).await.unwrap(), content[half..]);
+        assert!(!file.is_cached(INLINE_READ_MAX as u64));
     }
 }

@@ -9,7 +9,9 @@
 //! fails to open. A scan without progress is given up. An opening without progress is waited for,
 //! because its thread may still write.
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
+use std::collections::BTreeSet;
+use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,6 +19,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use sled::InlineArray;
 
 use crate::runtime::{IndexChange, IndexDriver, IndexError, IndexFactoryDriver, OrderedIndex};
 
@@ -40,17 +43,15 @@ impl SledIndexes {
     }
 }
 
-/// An open database. sled's handle is `Send` but not `Sync`. Calls are short, so one lock suffices;
-/// a flush uses a clone.
-struct SledIndex {
-    database: Mutex<Database>,
+struct Opened {
+    database: Database,
+    /// All keys. To find the key below another one, sled would copy a whole leaf of up to 1,024 pairs.
+    keys: BTreeSet<InlineArray>,
 }
 
-impl SledIndex {
-    fn database(&self) -> MutexGuard<'_, Database> {
-        self.database.lock()
-    }
-}
+/// An open database. sled's handle is `Send` but not `Sync`. Calls are short, so one lock suffices;
+/// a flush uses a clone.
+struct SledIndex(Mutex<Opened>);
 
 fn fail(operation: &'static str) -> impl Fn(std::io::Error) -> IndexError {
     move |error| IndexError { operation, detail: error.to_string() }
@@ -67,12 +68,12 @@ async fn blocking<T: Send + 'static>(
     }
 }
 
-/// Returns the path of the marker file that exists while an index is opened and read.
 /// Attempts to open an index that is locked, and the pause before each. This process may have closed it a
 /// moment ago; no other one can hold it.
 const LOCK_ATTEMPTS_MAX: u32 = 50;
 const LOCK_PAUSE: Duration = Duration::from_millis(20);
 
+/// Returns the path of the marker file that exists while an index is opened and read.
 fn opening_mark(path: &Path) -> PathBuf {
     path.with_extension("opening")
 }
@@ -86,7 +87,7 @@ fn there_or_not(removed: std::io::Result<()>) -> std::io::Result<()> {
 
 /// Opens an index on a separate thread. If the thread makes no progress it is abandoned: it cannot
 /// be stopped, and the executor would wait for a thread of its pool at shutdown.
-async fn open_in_time(path: PathBuf, patience: Duration) -> Result<Box<Database>, IndexError> {
+async fn open_in_time(path: PathBuf, patience: Duration) -> Result<Box<Opened>, IndexError> {
     let progress = Arc::new(AtomicU64::new(0));
     let (sender, mut opened) = tokio::sync::oneshot::channel();
     let steps = Arc::clone(&progress);
@@ -136,7 +137,7 @@ async fn open_in_time(path: PathBuf, patience: Duration) -> Result<Box<Database>
 }
 
 /// Opens the index and reads every pair, so that damage is found now and not by a later read.
-fn open_whole(path: &Path, steps: &AtomicU64) -> std::io::Result<Box<Database>> {
+fn open_whole(path: &Path, steps: &AtomicU64) -> std::io::Result<Box<Opened>> {
     let mark = opening_mark(path);
     if mark.exists() {
         return Err(std::io::Error::other("the last start did not get through it"));
@@ -155,23 +156,23 @@ fn open_whole(path: &Path, steps: &AtomicU64) -> std::io::Result<Box<Database>> 
     }
     let database = database?;
     steps.fetch_add(1, Ordering::Relaxed);
-    let mut last = None;
+    let mut keys = Vec::new();
     for pair in database.iter() {
         let (key, _) = pair?;
-        if last.is_some_and(|last| last >= key) {
+        if keys.last().is_some_and(|last| *last >= key) {
             return Err(std::io::Error::other("keys do not rise"));
         }
-        last = Some(key);
+        keys.push(key);
         steps.fetch_add(1, Ordering::Relaxed);
     }
-    Ok(Box::new(database))
+    Ok(Box::new(Opened { database, keys: keys.into_iter().collect() }))
 }
 
 #[async_trait]
 impl IndexFactoryDriver for SledIndexes {
     async fn open(&self, path: &Path) -> Result<OrderedIndex, IndexError> {
-        let database = open_in_time(path.to_owned(), self.patience).await?;
-        Ok(Arc::new(SledIndex { database: Mutex::new(*database) }))
+        let opened = open_in_time(path.to_owned(), self.patience).await?;
+        Ok(Arc::new(SledIndex(Mutex::new(*opened))))
     }
 
     async fn destroy(&self, path: &Path) -> Result<(), IndexError> {
@@ -187,16 +188,19 @@ impl IndexFactoryDriver for SledIndexes {
 #[async_trait]
 impl IndexDriver for SledIndex {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, IndexError> {
-        let value = self.database().get(key).map_err(fail("get"))?;
+        let value = self.0.lock().database.get(key).map_err(fail("get"))?;
         Ok(value.map(|value| Bytes::copy_from_slice(&value)))
     }
 
     fn at_or_below(&self, key: &[u8]) -> Result<Option<(Bytes, Bytes)>, IndexError> {
-        if let Some(value) = self.get(key)? {
-            return Ok(Some((Bytes::copy_from_slice(key), value)));
-        }
-        let pair = self.database().get_lt(key).map_err(fail("get below"))?;
-        Ok(pair.map(|(key, value)| (Bytes::copy_from_slice(&key), Bytes::copy_from_slice(&value))))
+        let Opened { database, keys } = &*self.0.lock();
+        let below = keys.range::<[u8], _>((Bound::Unbounded, Bound::Included(key))).next_back();
+        let Some(key) = below else { return Ok(None) };
+        let value = database.get(key).and_then(|value| {
+            value.ok_or_else(|| std::io::Error::other(format!("{key:?} has vanished")))
+        });
+        let value = value.map_err(fail("get below"))?;
+        Ok(Some((Bytes::copy_from_slice(key), Bytes::copy_from_slice(&value))))
     }
 
     fn range(
@@ -210,7 +214,7 @@ impl IndexDriver for SledIndex {
             return Ok(pairs);
         }
         // Without an upper bound, because with one sled reads every later leaf after the last hit.
-        for pair in self.database().range(from..) {
+        for pair in self.0.lock().database.range(from..) {
             let (key, value) = pair.map_err(fail("range"))?;
             if &key[..] >= to || pairs.len() >= limit {
                 break;
@@ -221,18 +225,26 @@ impl IndexDriver for SledIndex {
     }
 
     fn apply(&self, changes: Vec<IndexChange>) -> Result<(), IndexError> {
-        let mut batch = sled::Batch::default();
+        let (mut batch, mut changed) = (sled::Batch::default(), Vec::new());
         for change in changes {
+            let (IndexChange::Put { key, .. } | IndexChange::Remove { key }) = &change;
+            let key = InlineArray::from(&key[..]);
+            changed.push((key.clone(), matches!(change, IndexChange::Put { .. })));
             match change {
-                IndexChange::Put { key, value } => batch.insert(&key[..], &value[..]),
-                IndexChange::Remove { key } => batch.remove(&key[..]),
+                IndexChange::Put { value, .. } => batch.insert(key, &value[..]),
+                IndexChange::Remove { .. } => batch.remove(key),
             }
         }
-        self.database().apply_batch(batch).map_err(fail("apply"))
+        let Opened { database, keys } = &mut *self.0.lock();
+        database.apply_batch(batch).map_err(fail("apply"))?;
+        for (key, exists) in changed {
+            _ = if exists { keys.insert(key) } else { keys.remove(&key) };
+        }
+        Ok(())
     }
 
     async fn flush(&self) -> Result<(), IndexError> {
-        let database = Box::new(self.database().clone());
+        let database = Box::new(self.0.lock().database.clone());
         blocking("flush", move || database.flush().map(|_| ())).await
     }
 }
