@@ -21,6 +21,7 @@ pub(super) const BUNDLE_LOG_MARKS: &[ListedMark] = &[
     unit("reshaping::a_broker_with_an_old", "bundle log: its bundle was replaced"),
     unit("bundle_logs::a_deposed_owner", "bundle log: its record names another owner"),
     unit("bundle_logs::changes_that_a_failed", "bundle log: its writer failed"),
+    seeds(300, "bundle log: neighbouring places were read together"),
     seeds(300, "bundle log: replayed by the next owner"),
     seeds(100, "bundle log: topics were inherited"),
     seeds(300, "nemesis: bundles were split or merged"),

@@ -1,4 +1,4 @@
-//! The log of a bundle in the hands of its owner: what its topics and its two tasks share.
+//! The log of a bundle in the hands of its owner: what its topics and its tasks share.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
-use super::format::Change;
+use super::backlog_reads::Reply;
+use super::format::{Change, Place};
 use super::record::LogRecord;
 use super::rows::SleepingTopics;
 use super::segment::Services;
@@ -55,6 +56,8 @@ pub(in crate::broker) struct BundleLog {
     /// Bounded by the senders: a topic has `topic_pending_max` entries without an outcome, and one
     /// change of its record and of each value.
     pub(super) requests: MailboxSender<Request>,
+    /// Places for `backlog_reads.rs`. Bounded by the senders: a read has a limited number of runs.
+    pub(super) reads: MailboxSender<(Place, Reply)>,
     pub(super) holders: Mutex<BTreeMap<String, Arc<Holder>>>,
     /// The writer of the segment that the record names.
     pub(super) writer: Mutex<Option<Arc<LedgerWriter>>>,
@@ -72,6 +75,7 @@ impl BundleLog {
         generation: u64,
         table: Table,
         requests: MailboxSender<Request>,
+        reads: MailboxSender<(Place, Reply)>,
     ) -> Self {
         Self {
             owner: services.runtime.random.next(),
@@ -80,6 +84,7 @@ impl BundleLog {
             generation,
             table: Mutex::new(table),
             requests,
+            reads,
             holders: Mutex::default(),
             writer: Mutex::default(),
             readers: Mutex::default(),

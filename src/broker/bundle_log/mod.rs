@@ -2,6 +2,7 @@
 //! (`docs/internals/storage_design.md`). Its ledgers are called segments.
 
 mod audit;
+mod backlog_reads;
 mod checkpoint;
 mod config;
 mod driver;
@@ -11,6 +12,7 @@ mod inherit;
 mod log;
 mod pipeline;
 mod read;
+mod read_queue;
 mod record;
 mod rows;
 mod runs;

@@ -3,15 +3,19 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::future::try_join_all;
+use tokio::sync::oneshot;
 
 use super::format::{Change, Place};
 use super::log::BundleLog;
 use super::runs::Span;
-use super::segment::{READS_MAX, failed};
+use super::segment::failed;
 use crate::broker::managed_ledger::ManagedLedgerError;
-use crate::domain::EntryId;
+use crate::domain::{Entry, EntryId};
 use crate::ledger::LedgerReader;
+
+/// A read of so few runs, as of a consumer that keeps up, does not wait behind the backlogs of others.
+const DIRECT_RUNS_MAX: usize = 4;
 
 impl BundleLog {
     async fn reader(&self, segment: u32) -> Result<Arc<LedgerReader>, ManagedLedgerError> {
@@ -25,11 +29,36 @@ impl BundleLog {
         Ok(reader)
     }
 
+    /// Reads the entry at a place, and the following ones up to `last` or about `bytes_max`.
+    pub(super) async fn read_entries(
+        &self,
+        first: Place,
+        last: u32,
+        bytes_max: u32,
+    ) -> Result<Vec<Entry>, ManagedLedgerError> {
+        let (reader, count) = (self.reader(first.segment).await?, last - first.entry + 1);
+        let (first, last) = (EntryId(first.entry.into()), EntryId(last.into()));
+        reader.read(first, count, bytes_max, last).await.map_err(failed)
+    }
+
     async fn read_change(&self, place: Place) -> Result<Change, ManagedLedgerError> {
-        let (reader, entry) = (self.reader(place.segment).await?, EntryId(place.entry.into()));
-        let found = reader.read(entry, 1, 1, entry).await.map_err(failed)?;
+        let found = self.read_entries(place, place.entry, 1).await?;
         let found = found.first().ok_or_else(|| failed(format!("nothing is at {place:?}")))?;
         Change::from_entry(&found.payload).map_err(failed)
+    }
+
+    /// Reads a change together with those that other topics wait for. Queues the place at once.
+    fn read_queued(
+        &self,
+        place: Place,
+    ) -> impl Future<Output = Result<Change, ManagedLedgerError>> + use<> {
+        let (reply, answer) = oneshot::channel();
+        // After the end this drops the reply.
+        let _ = self.reads.send_unbounded((place, reply));
+        async {
+            let entry = answer.await.map_err(|_| failed("it has ended"))??;
+            Change::from_entry(&entry).map_err(failed)
+        }
     }
 
     /// Reads a record or a part of a value.
@@ -60,16 +89,26 @@ impl BundleLog {
         ledger: u64,
         spans: Vec<Span>,
     ) -> Result<Vec<Bytes>, ManagedLedgerError> {
-        let read = |(numbers, place): Span| async move {
-            match self.read_change(place).await? {
+        let places = spans.iter().map(|(_, place)| *place);
+        let changes = if spans.len() <= DIRECT_RUNS_MAX {
+            try_join_all(places.map(|place| self.read_change(place))).await?
+        } else {
+            try_join_all(places.map(|place| self.read_queued(place))).await?
+        };
+        let mut payloads = Vec::new();
+        for ((numbers, place), change) in spans.into_iter().zip(changes) {
+            match change {
                 Change::Append(run) | Change::Copy(run)
                     if run.ledger == ledger && numbers == (run.first..run.end()) =>
                 {
-                    Ok(run.payloads)
+                    payloads.extend(run.payloads);
                 }
-                _ => Err(failed(format!("{place:?} does not hold {numbers:?} of ledger {ledger}"))),
+                _ => {
+                    let wanted = format!("{numbers:?} of ledger {ledger}");
+                    return Err(failed(format!("{place:?} does not hold {wanted}")));
+                }
             }
-        };
-        stream::iter(spans).map(read).buffered(READS_MAX).try_concat().await
+        }
+        Ok(payloads)
     }
 }

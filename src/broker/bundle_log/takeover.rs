@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use super::backlog_reads::serve_reads;
 use super::driver::Driver;
 use super::garbage::collect_garbage;
 use super::inherit::inherit;
@@ -126,12 +127,13 @@ async fn take_over(services: Services, bundle: Bundle) -> Outcome {
     };
     let expect = version.map_or(Expect::Absent, Expect::Version);
     // Requests are bounded by their senders.
-    let (sender, requests) = mailbox(0);
-    let log = Arc::new(BundleLog::new(services, bundle, lineage.generation, table, sender));
+    let ((sender, requests), (asker, reads)) = (mailbox(0), mailbox(0));
+    let log = Arc::new(BundleLog::new(services, bundle, lineage.generation, table, sender, asker));
     let mut driver = Driver::new(Arc::clone(&log), requests, expect);
     let segment = driver.begin_segment().await?;
     let tasks = &log.services.runtime.tasks;
     tasks.spawn("bundle log", driver.run(segment));
+    tasks.spawn("bundle log reads", serve_reads(Arc::clone(&log), reads));
     let is_heir = !lineage.sources.is_empty();
     tasks.spawn("bundle log garbage", collect_garbage(Arc::clone(&log), is_heir));
     Ok(Some(log))

@@ -14,7 +14,7 @@ use crate::broker::managed_ledger::ManagedLedgerError;
 use crate::domain::{EntryId, LedgerId};
 use crate::ledger::ClosedLedger;
 
-/// Runs of one read. Each costs a request to a bookie.
+/// Runs of one read. Each may cost a request to a bookie.
 const READ_RUNS_MAX: usize = 128;
 
 /// The writer of a virtual ledger. It never fails by itself: the log ends, and the topic with it.

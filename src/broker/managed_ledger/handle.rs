@@ -101,8 +101,8 @@ impl ManagedLedger {
     }
 
     /// Reads up to `entries_max` committed entries at or after `from`, in order, across ledgers;
-    /// returns none if there are none yet. Stops after `bytes_max` bytes but returns at least one
-    /// entry.
+    /// returns none if there are none yet. Stops after `bytes_max` bytes, and may stop earlier in a
+    /// virtual ledger, but returns at least one entry.
     pub async fn read(
         &self,
         from: Position,

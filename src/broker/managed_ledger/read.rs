@@ -22,6 +22,9 @@ const AHEAD_ENTRIES_MIN: usize = 17;
 /// The size of a run that is read ahead.
 const RUN_BYTES: u32 = 2 * 1024 * 1024;
 const RUN_ENTRIES: u32 = 8 * 1024;
+/// A read of virtual ledgers ends once it has this many entries. Each further step would wait for the
+/// reads of all other topics in the bundle.
+const VIRTUAL_ENTRIES_ENOUGH: usize = 100;
 /// The decompressed size of Kafka's batches after which a read for another protocol ends.
 const CONVERTED_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Entries examined together by a search by time.
@@ -114,6 +117,9 @@ pub(super) async fn read(
             let number = first_number + entry as u64;
             stored.push(open_entry(position, number, payload, reads_up_to)?);
             next = Position::new(first.ledger, EntryId(entry + 1));
+        }
+        if first.ledger.is_virtual() && stored.len() >= VIRTUAL_ENTRIES_ENOUGH {
+            break;
         }
     }
     Ok(stored)

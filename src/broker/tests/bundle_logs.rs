@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use super::cluster::{consumer, producer};
+use super::reshaping::neighbours;
 use super::sinks::{pause, probe, until};
 use super::{Cluster, ConsumerProbe, in_runtime, options, publish};
 use crate::broker::{
@@ -68,6 +69,33 @@ fn messages_keep_their_positions_in_virtual_and_own_ledgers() {
         expect_backlog(&topic, 2..8).await;
         assert!(!second.has(RECORD).await);
         assert!(second.broker.audit_logs().await.unwrap() > 0);
+    });
+}
+
+#[test]
+fn neighbours_share_the_reads_of_their_backlogs_but_not_their_damage() {
+    in_one_thread(|| async {
+        let cluster = Cluster::with(|config| config.formats = Formats::writing(FormatLevel::Seven));
+        let (_, [one, other]) = neighbours(&cluster).await;
+        let (one, other) = (cluster.topic(&one).await, cluster.topic(&other).await);
+        for number in 0..300 {
+            store(&one, number..number + 1).await;
+            store(&other, 1000 + number..1001 + number).await;
+        }
+        let read = async |topic: &Topic, from| {
+            let entries = topic.log().unwrap().read(from, 1000, usize::MAX).await.ok()?;
+            let number = |bytes: &[u8]| str::from_utf8(bytes).unwrap().parse().unwrap();
+            Some(entries.iter().map(|entry| number(&entry.client_bytes)).collect::<Vec<u64>>())
+        };
+        let bookie = cluster.bookies.get(BookieId(1));
+        let before = bookie.reads();
+        let both = tokio::join!(biased; read(&one, 0), read(&other, 0));
+        assert_eq!(both, (Some((0..128).collect()), Some((1000..1128).collect())));
+        assert_eq!(bookie.reads() - before, 1);
+        let segment = cluster.broker.log_segments()[0];
+        bookie.damage(segment, bookie.count(segment) as i64 - 6);
+        let both = tokio::join!(biased; read(&one, 290), read(&other, 290));
+        assert_eq!(both, (None, Some((1290..1300).collect())));
     });
 }
 

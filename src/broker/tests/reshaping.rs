@@ -37,7 +37,7 @@ async fn next_owner(cluster: &Cluster) -> Cluster {
 }
 
 /// Returns the first bundle, and a topic in each of its halves.
-async fn neighbours(cluster: &Cluster) -> (Bundle, [String; 2]) {
+pub(super) async fn neighbours(cluster: &Cluster) -> (Bundle, [String; 2]) {
     let whole = cluster.broker.bundles(name().namespace()).await.unwrap().remove(0);
     let eighths = Bundle::all(name().namespace(), 8);
     let topic_in = |half: usize| {

@@ -44,6 +44,7 @@ struct State {
     held: Option<Vec<(AddAnswer, Arc<dyn AddSink>)>>,
     ledgers: BTreeMap<LedgerId, Stored>,
     deleted: BTreeSet<LedgerId>,
+    reads: usize,
 }
 
 pub(crate) struct FakeBookie {
@@ -99,6 +100,11 @@ impl FakeBookie {
     /// Returns the number of stored entries of a ledger.
     pub(crate) fn count(&self, ledger: LedgerId) -> usize {
         self.state.lock().ledgers.get(&ledger).map_or(0, |stored| stored.entries.len())
+    }
+
+    /// Returns the number of read requests so far.
+    pub(crate) fn reads(&self) -> usize {
+        self.state.lock().reads
     }
 
     /// Damages a stored copy.
@@ -178,6 +184,7 @@ impl BookieClient for FakeBookie {
     async fn read(&self, request: ReadRequest) -> Result<Vec<Entry>, ReadError> {
         self.answering(request.ledger).await?;
         let mut state = self.state.lock();
+        state.reads += 1;
         let stored = state.ledgers.entry(request.ledger).or_default();
         stored.fenced |= request.fence;
         let mut run = Vec::new();
@@ -239,6 +246,7 @@ impl FakeBookies {
                 held: None,
                 ledgers: BTreeMap::new(),
                 deleted: BTreeSet::new(),
+                reads: 0,
             }),
         };
         Self((1..=count).map(|id| Arc::new(bookie(id))).collect())
