@@ -82,7 +82,7 @@ pub(super) async fn start(runtime: Runtime, mut config: NodeConfig) -> Result<No
         admin.add_metrics(Arc::new(MemberMetrics(member.clone())));
     }
     let replication = Replication { quorum, bookies_min: config.ledger.bookies_min(quorum) };
-    let restart = RestartCheck::new(runtime.clone(), bookies(), member.clone(), replication);
+    let restart = RestartCheck::new(nodes.clone(), bookies(), member.clone(), replication);
     health.watch_cluster(restart);
     let mut node = Node {
         metadata,
