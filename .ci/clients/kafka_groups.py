@@ -1,6 +1,9 @@
-"""Groups with librdkafka: a change of protocol while members run, a restart without a rebalance, offsets and their lag."""
+"""Groups with librdkafka: a change of protocol while members run, a restart without a rebalance, offsets and their lag, and
+a consumer that closes during a rebalance."""
 
+import contextlib
 import json
+import os
 import subprocess
 import tempfile
 import time
@@ -76,6 +79,40 @@ def follow_topics(node, admin):
     return group
 
 
+@contextlib.contextmanager
+def captured_log():
+    """Yields a function that returns librdkafka's log. A Python logger would get it only during a poll."""
+    with tempfile.TemporaryFile("a+") as log, open(os.dup(2)) as original:
+        os.dup2(log.fileno(), 2)
+        try:
+            yield lambda: os.pread(log.fileno(), 1 << 24, 0).decode()
+        finally:
+            os.dup2(original.fileno(), 2)
+
+
+def close_during_rebalance(address):
+    """Closes a consumer that has heard of a rebalance since its last poll. Apache Kafka 4.4 gives the same results.
+
+    The coordinator accepts a commit during the rebalance. But close() alone sends LeaveGroup first, and then a commit without a member id.
+    """
+    create(address, "closing")
+    producer = Producer(settings(address))
+    producer.produce("closing", b"x")
+    assert producer.flush(PATIENCE) == 0
+    for group, commits, expected in ("closes", False, OFFSET_INVALID), ("commits", True, 1):
+        own = settings(address, group_id=group, auto_commit_interval_ms=86_400_000, auto_offset_reset="earliest", **CLASSIC)
+        with captured_log() as log, contextlib.closing(Consumer(own)) as newcomer:
+            member = Consumer(own | {"debug": "cgrp", "log_level": 7})
+            member.subscribe(["closing"])
+            assert member.poll(PATIENCE).value() == b"x"
+            newcomer.subscribe(["closing"])
+            until(lambda: "delegating revoke" in log(), log)
+            if commits:
+                member.commit(asynchronous=False)
+            member.close()
+            assert committed(address, group, "closing") == {0: expected}, log()
+
+
 def restart(node, groups):
     """Kills the node while offsets wait for their transaction."""
     producer = Producer(settings(node.kafka_address, transactional_id="copier"))
@@ -132,6 +169,7 @@ def main():
         for group in groups:
             group.remove_oldest()
         forget(node)
+        close_during_rebalance(node.kafka_address)
     print("Kafka's groups: ok")
 
 

@@ -113,6 +113,9 @@ class Trial:
     def resume(self, protocol):
         before = set(self.stored())
         self.first.begin("leave")
+        if self.client == "kcat":
+            # It commits only by closing, which librdkafka cannot do while a rebalance begins.
+            self.await_shares([self.second])
         self.second.do("leave")
         self.first.wait()
         offsets = committed(self.address, self.topic, self.topic)

@@ -58,6 +58,12 @@ class Librdkafka:
                 self.show(message)
             else:
                 say("owns", *(one.partition for one in consumer.assignment()))
+        # If a rebalance begins after the last poll, close() leaves the group before it commits, and the commit is refused
+        # (close_during_rebalance in ../kafka_groups.py).
+        try:
+            consumer.commit(asynchronous=False)
+        except library.KafkaException as error:
+            assert error.args[0].code() == library.KafkaError._NO_OFFSET, error
         consumer.close()
 
     def seek(self, topic, partition, time):
