@@ -15,6 +15,7 @@ mod many_topics;
 mod metadata_group;
 mod metadata_members;
 mod mixed_versions;
+mod node_away;
 mod non_persistent;
 mod ownership;
 mod policies;

@@ -9,9 +9,9 @@ use seawall::simulator::checkers::final_chain;
 use seawall::simulator::history::{MessageNumber, encode_body};
 use seawall::simulator::plan::Topology;
 use seawall::simulator::workloads::{SendOutcome, WorkloadClient};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::support::brokers::{owner, publish_on};
+use crate::support::http::http;
 use crate::support::{Stage, TOPIC, scenario_with};
 
 #[test]
@@ -37,24 +37,6 @@ fn a_broker_that_stops_hands_over_first() {
             stage.all_there(&acknowledged).await;
         },
     );
-}
-
-/// Sends one HTTP request to a broker and returns status line, headers and body as text.
-async fn http(stage: &mut Stage, host: &str, method: &str, path: &str) -> String {
-    let runtime = stage.client_runtime();
-    let (address, request) = (
-        format!("{host}:8080"),
-        format!("{method} {path} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\n\r\n"),
-    );
-    stage
-        .client(async move {
-            let mut stream = runtime.network.connect(&address).await.unwrap();
-            stream.write_all(request.as_bytes()).await.unwrap();
-            let mut answer = Vec::new();
-            stream.read_to_end(&mut answer).await.unwrap();
-            String::from_utf8(answer).unwrap()
-        })
-        .await
 }
 
 #[test]

@@ -1,6 +1,6 @@
-//! Protects P1 and P6 with fewer bookies than a ledger needs: no message with too few copies is
-//! acknowledged, acknowledged messages stay readable, and publishing resumes without an operator
-//! once bookies are back. With two of five bookies away, new ledgers are spread over three.
+//! Protects P1 and P6 with fewer bookies than a ledger should have. An ack quorum suffices for new
+//! ledgers, whose missing copies are made later. Below it no message is acknowledged, acknowledged
+//! messages stay readable, and publishing resumes without an operator once bookies are back.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,12 +8,11 @@ use std::time::Duration;
 use seawall::client::{ClientOptions, OutgoingMessage, ProducerOptions, PulsarClient, SendError};
 use seawall::domain::{BookieId, Position};
 use seawall::ledger::{LedgerRecord, Quorum};
-use seawall::metadata::Pages;
 use seawall::simulator::history::{MessageNumber, encode_body};
 use seawall::simulator::plan::Topology;
 use seawall::simulator::workloads::WorkloadContext;
 
-use crate::support::bookies::{id_of, metadata, on_bookies, repaired_without};
+use crate::support::bookies::{id_of, on_bookies, records, repaired_without, under_replicated};
 use crate::support::brokers::publish_on;
 use crate::support::{Stage, TOPIC, scenario_with};
 
@@ -23,7 +22,6 @@ const LONG: Duration = Duration::from_secs(36_000);
 
 /// The first number of messages that scenarios expect to be refused.
 const REFUSED_FROM: u64 = 1_000_000;
-const WAITING: u64 = 2_000_000;
 
 fn take_away(stage: &mut Stage, names: &[&str]) {
     for name in names {
@@ -39,19 +37,18 @@ async fn bring_back(stage: &mut Stage, names: &[&str]) {
     stage.pass(Duration::from_secs(5)).await;
 }
 
-/// Sends one message and waits this long for each answer; reconnects if `patient`.
+/// Sends one message and waits this long for each answer.
 async fn send(
     context: WorkloadContext,
     number: u64,
     limit: Duration,
-    patient: bool,
 ) -> Result<Position, SendError> {
     let rejected = SendError::Rejected;
     let options = ClientOptions { operation_limit: limit, ..ClientOptions::default() };
     let client = PulsarClient::connect(&context.runtime, &context.broker, options);
     let client = client.await.map_err(rejected)?;
     let options =
-        ProducerOptions { reconnect: patient, send_limit: limit, ..ProducerOptions::default() };
+        ProducerOptions { reconnect: false, send_limit: limit, ..ProducerOptions::default() };
     let producer = client.producer(TOPIC, options).await.map_err(rejected)?;
     let body = encode_body(MessageNumber(number), 100);
     let sent = producer.send(OutgoingMessage::new(body)).await.map_err(rejected)?;
@@ -64,7 +61,7 @@ async fn refuses(stage: &mut Stage) -> Vec<SendError> {
     let mut refusals = Vec::new();
     while stage.world.now() < until {
         let number = REFUSED_FROM + refusals.len() as u64;
-        let sent = send(stage.context(), number, Duration::from_secs(10), false);
+        let sent = send(stage.context(), number, Duration::from_secs(10));
         refusals.push(stage.client(sent).await.expect_err("it has too few copies"));
         stage.pass(Duration::from_secs(2)).await;
     }
@@ -79,47 +76,39 @@ async fn goes_on(stage: &mut Stage, mut acknowledged: Vec<(MessageNumber, Positi
     stage.all_there(&acknowledged).await;
 }
 
-async fn records(stage: &mut Stage) -> Vec<LedgerRecord> {
-    let metadata = metadata(stage);
-    stage
-        .client(async move {
-            let mut records = Vec::new();
-            let mut pages = Pages::new(&metadata, LedgerRecord::PREFIX);
-            while let Some(page) = pages.next().await.unwrap() {
-                let values = page.iter().map(|(_, versioned)| &versioned.value);
-                records.extend(values.map(|value| serde_json::from_slice(value).unwrap()));
-            }
-            records
-        })
-        .await
-}
-
 #[test]
-fn with_one_of_three_away_the_next_ledger_waits() {
+fn with_one_of_three_away_ledgers_are_created_and_completed_later() {
     scenario_with(
         Topology::Swarm,
-        |plan| on_bookies(plan, 3),
+        |plan| {
+            on_bookies(plan, 3);
+            plan.check_interval = LONG;
+        },
         |mut stage| async move {
             stage.keep_everything().await;
             let mut acknowledged = stage.publish(5).await;
             take_away(&mut stage, &["bookie-2"]);
             stage.pass(UNREGISTERED).await;
-            // Two bookies are enough for an acknowledgement, but not for the next ledger.
             acknowledged.extend(stage.publish(50).await);
-            assert!((6..50).contains(&acknowledged.len()), "{}", acknowledged.len());
-            let ledgers = records(&mut stage).await.len();
-            let refusals = refuses(&mut stage).await;
-            let waits = |refusal: &SendError| matches!(refusal, SendError::Unknown(_));
-            assert!(refusals.iter().all(waits), "{refusals:?}");
-            assert_eq!(records(&mut stage).await.len(), ledgers);
+            assert_eq!(acknowledged.len(), 55);
+            let has_vacancy = |record: &&LedgerRecord| {
+                record.fragments.iter().any(|part| part.ensemble.iter().any(|id| id.is_vacancy()))
+            };
+            let created = records(&mut stage).await;
+            let marked = under_replicated(&mut stage).await;
+            assert!(created.iter().filter(has_vacancy).count() >= 5, "{created:?}");
+            assert!(created.iter().filter(has_vacancy).all(|one| marked.contains(&one.ledger)));
+            // A broker starts without the third bookie.
+            assert!(stage.machine("broker-0").crash());
+            acknowledged.extend(publish_on(&mut stage, 10).await);
+            stage.pass(Duration::from_secs(600)).await;
             stage.all_there(&acknowledged).await;
-            // A client that waits long enough needs no retry.
-            let limit = Duration::from_secs(300);
-            let waiting = stage.begin(send(stage.context(), WAITING, limit, true));
-            stage.pass(Duration::from_secs(70)).await;
+
             bring_back(&mut stage, &["bookie-2"]).await;
-            let position = waiting.await.unwrap().expect("acknowledged in the end");
-            acknowledged.push((MessageNumber(WAITING), position));
+            // Nothing is published meanwhile: idle writers fill their vacancies too.
+            stage.pass(Duration::from_secs(30)).await;
+            assert_eq!(under_replicated(&mut stage).await, []);
+            assert_eq!(records(&mut stage).await.iter().find(has_vacancy), None);
             goes_on(&mut stage, acknowledged).await;
         },
     );
@@ -132,7 +121,7 @@ fn with_two_of_three_away_nothing_is_acknowledged() {
         |plan| on_bookies(plan, 3),
         |mut stage| async move {
             stage.keep_everything().await;
-            let acknowledged = stage.publish(5).await;
+            let mut acknowledged = stage.publish(5).await;
             take_away(&mut stage, &["bookie-0", "bookie-2"]);
             // The end of the open ledger cannot be found: the topic is not loaded, and clients get
             // the reason.
@@ -140,9 +129,9 @@ fn with_two_of_three_away_nothing_is_acknowledged() {
             let why = refusals.last().unwrap();
             assert!(matches!(why, SendError::Rejected(error) if error.is_not_ready()), "{why}");
             assert!(why.to_string().contains("is not registered"), "{why}");
-            // With two bookies the end can be found, and the entries before it can be read.
+            // Two bookies are an ack quorum.
             bring_back(&mut stage, &["bookie-0"]).await;
-            refuses(&mut stage).await;
+            acknowledged.extend(publish_on(&mut stage, 20).await);
             stage.all_there(&acknowledged).await;
             bring_back(&mut stage, &["bookie-2"]).await;
             goes_on(&mut stage, acknowledged).await;

@@ -103,7 +103,7 @@ def main():
             print(f"  restarted as a member: {publisher.longest_gap(since) * 1000:.0f} ms", flush=True)
             for node in others:
                 cluster.configure(node, 3)
-            # They wait for each other: a ledger needs three bookies.
+            # Their brokers wait for an ack quorum of bookies.
             starts = [node.begin() for node in others]
             for ready in starts:
                 ready()

@@ -330,6 +330,7 @@ impl World {
             WriterEffect::ChangeEnsemble { start, replacements } => {
                 self.flights.push(Flight::Change(start, replacements));
             }
+            WriterEffect::ReportGap { first, .. } => assert!(first <= self.confirmed),
             WriterEffect::Ended(reason) => self.end = Some(reason),
         }
     }

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use seawall::domain::BookieId;
-use seawall::ledger::Quorum;
-use seawall::ledger::repair::names_bookie;
-use seawall::metadata::Metadata;
+use seawall::domain::{BookieId, LedgerId};
+use seawall::ledger::repair::{Markers, names_bookie};
+use seawall::ledger::{LedgerRecord, Quorum};
+use seawall::metadata::{Metadata, Pages};
 use seawall::simulator::checkers::{Holder, full_replication, holder};
 use seawall::simulator::plan::Plan;
 use seawall::simulator::shape::Shape;
@@ -20,10 +20,33 @@ pub fn on_bookies(plan: &mut Plan, bookies: usize) {
     plan.trims = false;
 }
 
-/// Returns the metadata of the group's node.
+/// Returns the metadata client of the first member that serves.
 pub fn metadata(stage: &Stage) -> Metadata {
-    let node = stage.cluster.nodes.iter().find(|node| node.roles.metadata).unwrap();
-    node.serving().expect("metadata serves").metadata()
+    let members = stage.cluster.nodes.iter().filter(|node| node.roles.metadata);
+    members.filter_map(|node| node.serving()).next().expect("metadata serves").metadata()
+}
+
+/// Returns the records of all ledgers.
+pub async fn records(stage: &mut Stage) -> Vec<LedgerRecord> {
+    let metadata = metadata(stage);
+    stage
+        .client(async move {
+            let mut records = Vec::new();
+            let mut pages = Pages::new(&metadata, LedgerRecord::PREFIX);
+            while let Some(page) = pages.next().await.unwrap() {
+                let values = page.iter().map(|(_, versioned)| &versioned.value);
+                records.extend(values.map(|value| serde_json::from_slice(value).unwrap()));
+            }
+            records
+        })
+        .await
+}
+
+/// Returns the ledgers that are marked for repair.
+pub async fn under_replicated(stage: &mut Stage) -> Vec<LedgerId> {
+    let markers = Markers::new(metadata(stage));
+    let marked = stage.client(async move { markers.list().await.unwrap() }).await;
+    marked.iter().map(|marker| marker.ledger).collect()
 }
 
 /// Returns the bookies that serve.

@@ -5,6 +5,24 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::Stage;
 
+/// Sends one HTTP request to a broker and returns status line, headers and body as text.
+pub async fn http(stage: &mut Stage, host: &str, method: &str, path: &str) -> String {
+    let runtime = stage.client_runtime();
+    let (address, request) = (
+        format!("{host}:8080"),
+        format!("{method} {path} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\n\r\n"),
+    );
+    stage
+        .client(async move {
+            let mut stream = runtime.network.connect(&address).await.unwrap();
+            stream.write_all(request.as_bytes()).await.unwrap();
+            let mut answer = Vec::new();
+            stream.read_to_end(&mut answer).await.unwrap();
+            String::from_utf8(answer).unwrap()
+        })
+        .await
+}
+
 impl Stage {
     /// Sends a request for a path below `/admin/v2` to the first broker, and returns the JSON answer.
     /// Fails if it is refused.

@@ -26,6 +26,7 @@ mod policies;
 mod producer_state;
 mod quota;
 mod rate_limit;
+mod readiness;
 mod schema;
 mod service;
 pub mod share;
@@ -64,7 +65,7 @@ pub use messages::{
 };
 pub use ownership::{
     BROKERS_PREFIX, BrokerAddresses, BrokerInstance, BrokerRecord, Bundle, Leader, ListenerUrls,
-    LoadFigures, Lookup, Reshape, parse_listeners,
+    LoadFigures, Lookup, Reshape, Unavailable, parse_listeners,
 };
 pub use partitions::PARTITIONS_MAX;
 pub use policies::{BacklogQuota, Policies, PolicyDefaults, PolicyLevel, PolicyStore, Retention};

@@ -325,6 +325,7 @@ impl Broker {
     /// missing topic is created if it should be partitioned, and counts as 0 if it is to be created
     /// without partitions on first use. Else it is `TopicNotFound`.
     pub async fn partitions(&self, name: &TopicName, create: bool) -> Result<u32, BrokerError> {
+        self.ownership.refuse_if_isolated()?;
         if Some(name) == coordinators_topic().as_ref() {
             return self.coordinator_count().await;
         }
@@ -540,11 +541,6 @@ impl Broker {
             let broker = broker.clone();
             Box::pin(async move { broker.topics(&namespace).await })
         })
-    }
-
-    /// Counts the topics that cannot store messages at present, for example because disks are full.
-    pub fn topics_without_storage(&self) -> usize {
-        self.served.outages()
     }
 
     /// Returns the topics loaded by this broker.

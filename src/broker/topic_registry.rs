@@ -194,6 +194,19 @@ impl TopicRegistry {
         self.lock().acquired.get(bundle).copied()
     }
 
+    /// Ends all topics and logs as if another owner had fenced them: nothing more is written, and
+    /// pending publishes have an unknown outcome.
+    pub(super) fn abandon(&self, reason: &str) {
+        for (_, log) in self.logs() {
+            log.end(reason);
+        }
+        for topic in self.loaded() {
+            if let Ok(log) = topic.log() {
+                log.depose(reason);
+            }
+        }
+    }
+
     /// Closes the topics and the log of a released bundle.
     pub(super) async fn close(&self, bundle: &Bundle) {
         self.close_topics(bundle).await;

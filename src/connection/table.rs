@@ -222,6 +222,13 @@ impl Connections {
             }
         }
         drop(listener);
+        self.close_all();
+        // Connections that exceed the limit end by themselves.
+        let _ = clock.timeout(CLOSE_LIMIT, self.all_ended()).await;
+    }
+
+    /// Closes the connections that are open now.
+    pub fn close_all(&self) {
         let open: Vec<_> = {
             let state = self.0.state.lock();
             state.open.values().map(|entry| Arc::clone(&entry.peer)).collect()
@@ -229,8 +236,6 @@ impl Connections {
         for peer in open {
             peer.stop.trigger();
         }
-        // Connections that exceed the limit end by themselves.
-        let _ = clock.timeout(CLOSE_LIMIT, self.all_ended()).await;
     }
 
     async fn all_ended(&self) {

@@ -9,8 +9,26 @@ use serde::{Deserialize, Serialize};
 #[serde(transparent)]
 pub struct BookieId(pub u64);
 
+impl BookieId {
+    /// The highest ids are reserved, one for each position of the largest ensemble.
+    const VACANCIES_FROM: u64 = u64::MAX - 63;
+
+    /// Returns the placeholder for a position of an ensemble that has no bookie.
+    pub const fn vacancy(position: usize) -> Self {
+        Self(Self::VACANCIES_FROM + position as u64)
+    }
+
+    /// Returns whether this is a placeholder. It never stores an entry.
+    pub const fn is_vacancy(self) -> bool {
+        self.0 >= Self::VACANCIES_FROM
+    }
+}
+
 impl std::fmt::Display for BookieId {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        if self.is_vacancy() {
+            return formatter.write_str("none");
+        }
         write!(formatter, "{:016x}", self.0)
     }
 }

@@ -59,6 +59,14 @@ pub trait BookiePool: Send + Sync {
     fn bookie(&self, id: BookieId) -> Arc<dyn BookieClient>;
     /// Returns the bookies that accept new ledgers, in id order.
     fn writable(&self) -> Vec<BookieId>;
+    /// Returns the registered bookies, also read-only and draining ones, in id order.
+    fn registered(&self) -> Vec<BookieId> {
+        self.writable()
+    }
+    /// Returns false if a bookie did not answer this node's last probe. Only a hint.
+    fn is_reachable(&self, _id: BookieId) -> bool {
+        true
+    }
     /// Returns the failure domain of a bookie; the unnamed rack if none is configured.
     fn rack(&self, _id: BookieId) -> Rack {
         Rack::default()

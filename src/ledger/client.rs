@@ -10,12 +10,14 @@ use super::create::create_record;
 use super::ensemble::Spread;
 use super::records::Records;
 use super::recovery::{Recoverer, recover};
+use super::repair::Reporter;
 use super::{
     BookiePool, ClosedLedger, CreateError, DeleteError, LedgerConfig, LedgerReadError,
     LedgerReader, LedgerRecord, LedgerWriter, Quorum, RecoveryError, WriterEvents, writer,
 };
-use crate::domain::{LedgerId, ReadError};
+use crate::domain::{EntryId, LedgerId, ReadError};
 use crate::metadata::{Metadata, MetadataError};
+use crate::reached;
 use crate::runtime::{Random, Runtime};
 
 /// Creates, opens, recovers and deletes ledgers. Cheap to clone.
@@ -31,6 +33,18 @@ struct Inner {
     config: LedgerConfig,
     random: Random,
     timers: Arc<writer::Timers>,
+    reporter: Arc<Reporter>,
+}
+
+/// The numbers of bookies as one node sees them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BookieCounts {
+    /// Bookies in the last known list.
+    pub registered: u32,
+    /// Registered bookies that answer.
+    pub reachable: u32,
+    /// Reachable bookies that accept new ledgers.
+    pub writable: u32,
 }
 
 impl LedgerClient {
@@ -42,9 +56,24 @@ impl LedgerClient {
         config: LedgerConfig,
     ) -> Self {
         let random = runtime.random.fork("ledger-client");
+        let reporter = Reporter::start(&runtime, Arc::clone(&metadata));
         let records = Records::new(metadata);
         let timers = writer::Timers::start(&runtime);
-        Self { inner: Arc::new(Inner { runtime, records, bookies, config, random, timers }) }
+        let inner = Inner { runtime, records, bookies, config, random, timers, reporter };
+        Self { inner: Arc::new(inner) }
+    }
+
+    /// Counts the bookies. Contacts nobody.
+    pub fn bookie_counts(&self) -> BookieCounts {
+        let bookies = &self.inner.bookies;
+        let reachable =
+            |list: &[_]| list.iter().filter(|bookie| bookies.is_reachable(**bookie)).count() as u32;
+        let registered = bookies.registered();
+        BookieCounts {
+            registered: registered.len() as u32,
+            reachable: reachable(&registered),
+            writable: reachable(&bookies.writable()),
+        }
     }
 
     /// Creates a ledger, with an id from the cluster-wide counter `/ledger-id`, and its writer.
@@ -81,13 +110,17 @@ impl LedgerClient {
         purpose: &str,
         events: Arc<dyn WriterEvents>,
     ) -> Result<LedgerWriter, CreateError> {
-        let Inner { runtime, records, bookies, config, random, timers } = &*self.inner;
+        let Inner { runtime, records, bookies, config, random, timers, reporter } = &*self.inner;
         let spread = Spread { quorum, racks_min: config.racks_min };
-        let bookies_min = config.bookies_min(quorum);
         let pool = bookies.as_ref();
-        let record =
-            create_record(records, pool, random, spread, bookies_min, purpose, reserved).await?;
-        Ok(writer::start(runtime, records, bookies, config, timers, &record, events))
+        let record = create_record(records, pool, random, spread, purpose, reserved).await?;
+        let ensemble = record.fragments.iter().flat_map(|fragment| &fragment.ensemble);
+        for vacancy in ensemble.filter(|bookie| bookie.is_vacancy()) {
+            reached!("ledger: created with a vacancy");
+            reporter.report(record.ledger, *vacancy, EntryId::FIRST);
+        }
+        let services = writer::Services { runtime, records, bookies, config, timers, reporter };
+        Ok(writer::start(&services, &record, events))
     }
 
     /// Returns the ledger's record, `None` if the ledger does not exist.
@@ -115,13 +148,14 @@ impl LedgerClient {
     /// Idempotent and safe to run concurrently. Retries a few times while the end cannot be
     /// decided.
     pub async fn recover(&self, ledger: LedgerId) -> Result<ClosedLedger, RecoveryError> {
-        let Inner { runtime, records, bookies, config, random, .. } = &*self.inner;
+        let Inner { runtime, records, bookies, config, random, reporter, .. } = &*self.inner;
         let recoverer = Recoverer {
             runtime: runtime.clone(),
             records: records.clone(),
             bookies: Arc::clone(bookies),
             config: config.clone(),
             random: random.clone(),
+            reporter: Arc::clone(reporter),
         };
         recover(&recoverer, ledger).await
     }

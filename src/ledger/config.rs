@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{ENSEMBLE_MAX, Quorum, WriterObserver};
+use super::{ENSEMBLE_MAX, WriterObserver};
 
 use crate::settings;
 use crate::settings::{HOUR, MILLISECOND, SECOND};
@@ -35,22 +35,12 @@ settings! {
         #[internal]
         pub recovery_read_batch: u32 = 64,
         /// Minimum number of racks that the copies of an entry are on. With 1, copies are spread
-        /// over racks as far as possible. With more, no ledger is created and no bookie is replaced
-        /// if that would violate the minimum.
+        /// over racks as far as possible. With more, a copy is left out until a suitable bookie is
+        /// available, and no ledger is created if an ack quorum would share too few racks.
         #[allowed(1..=ENSEMBLE_MAX)]
         pub racks_min: u32 = 1,
-        /// If true, ledgers are also created when fewer bookies are available than
-        /// `replication.ensemble`, but at least `replication.write_quorum`.
-        pub opportunistic_striping: bool = true,
         /// Receives every confirmation of a writer.
         #[internal]
         pub observer: WriterObserver = WriterObserver::default(),
-    }
-}
-
-impl LedgerConfig {
-    /// Returns the fewest writable bookies with which a ledger of this quorum is created.
-    pub const fn bookies_min(&self, quorum: Quorum) -> u32 {
-        if self.opportunistic_striping { quorum.write } else { quorum.ensemble }
     }
 }

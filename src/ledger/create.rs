@@ -1,13 +1,13 @@
 //! Creating a ledger: a new id, an ensemble of writable bookies, and a put that fails if the record
 //! exists.
 //!
-//! With fewer bookies than the requested ensemble size, but enough for a write quorum, the ledger
-//! uses the available ones (opportunistic striping): every entry has all its copies, but fewer
-//! bookies share the load.
+//! An ack quorum of bookies suffices. With fewer bookies than the requested ensemble size the ledger
+//! is striped over the available ones. With fewer than the write quorum the remaining positions are
+//! vacant: the writer or repair fills them when a bookie returns or joins.
 
 use super::ensemble::{Spread, choose_ensemble};
 use super::records::Records;
-use super::{BookiePool, CreateError, ENSEMBLE_MAX, Fragment, LedgerRecord, LedgerState, Quorum};
+use super::{BookiePool, CreateError, ENSEMBLE_MAX, Fragment, LedgerRecord, LedgerState};
 use crate::domain::{CreatorToken, EntryId, LedgerId};
 use crate::metadata::MetadataError;
 use crate::reached;
@@ -23,23 +23,17 @@ pub(super) async fn create_record(
     bookies: &dyn BookiePool,
     random: &Random,
     wished: Spread,
-    bookies_min: u32,
     purpose: &str,
     reserved: Option<LedgerId>,
 ) -> Result<LedgerRecord, CreateError> {
-    let Spread { quorum, racks_min } = wished;
-    if quorum.ensemble > ENSEMBLE_MAX {
-        let reason = format!("ensemble of {} is over {ENSEMBLE_MAX}", quorum.ensemble);
+    if wished.quorum.ensemble > ENSEMBLE_MAX {
+        let reason = format!("ensemble of {} is over {ENSEMBLE_MAX}", wished.quorum.ensemble);
         return Err(MetadataError::Refused(reason).into());
     }
-    let available = u32::try_from(bookies.writable().len()).unwrap_or(u32::MAX);
-    let quorum = quorum_within(quorum, available, bookies_min);
-    let Some(ensemble) = choose_ensemble(bookies, Spread { quorum, racks_min }, random) else {
-        return Err(match available >= quorum.ensemble {
-            true => CreateError::NotEnoughRacks { needed: racks_min },
-            false => CreateError::NotEnoughBookies { needed: bookies_min, available },
-        });
-    };
+    let (quorum, ensemble) = choose_ensemble(bookies, wished, random)?;
+    if quorum.ensemble < wished.quorum.ensemble {
+        reached!("ledger: spread over fewer bookies than wished for");
+    }
     let record = LedgerRecord {
         format: 1,
         ledger: match reserved {
@@ -71,13 +65,4 @@ pub(super) async fn create_record(
         }
     }
     Err(MetadataError::OutcomeUnknown("the record's put got no answer".to_owned()).into())
-}
-
-/// Reduces the quorum to the available bookies if they can hold all copies of an entry.
-fn quorum_within(quorum: Quorum, available: u32, bookies_min: u32) -> Quorum {
-    if available >= quorum.ensemble || available < bookies_min {
-        return quorum;
-    }
-    reached!("ledger: spread over fewer bookies than wished for");
-    Quorum { ensemble: available, write: quorum.write.min(available), ..quorum }
 }

@@ -9,7 +9,7 @@ pub enum CreateError {
     /// Too few bookies accept writes.
     #[error("need {needed} bookies, {available} take writes")]
     NotEnoughBookies {
-        /// The write quorum; the ensemble size without opportunistic striping.
+        /// The ack quorum.
         needed: u32,
         available: u32,
     },

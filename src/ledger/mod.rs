@@ -18,7 +18,7 @@ pub mod repair;
 pub mod writer;
 
 pub use bookie_client::{BookieClient, BookiePool};
-pub use client::LedgerClient;
+pub use client::{BookieCounts, LedgerClient};
 pub use config::LedgerConfig;
 pub use error::{
     AppendRefused, CloseError, CreateError, DeleteError, LedgerReadError, RecoveryError, WriterEnd,

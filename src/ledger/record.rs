@@ -82,7 +82,8 @@ pub enum LedgerState {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fragment {
     pub first_entry: EntryId,
-    /// Distinct bookies in striping order.
+    /// Distinct bookies in striping order. Up to `Qw - Qa` positions may be vacant
+    /// ([`BookieId::vacancy`]).
     pub ensemble: Vec<BookieId>,
 }
 
@@ -129,6 +130,10 @@ impl LedgerRecord {
             let distinct: BTreeSet<_> = fragment.ensemble.iter().collect();
             fragment.ensemble.len() == ensemble as usize && distinct.len() == ensemble as usize
         };
+        let has_ack_quorum = |fragment: &Fragment| {
+            let vacancies = fragment.ensemble.iter().filter(|bookie| bookie.is_vacancy()).count();
+            vacancies <= write.saturating_sub(ack) as usize
+        };
         let rules = [
             (self.format == 1, "its format is unknown"),
             (Quorum::new(ensemble, write, ack).is_ok(), "its quorum is invalid"),
@@ -139,6 +144,7 @@ impl LedgerRecord {
                 "its fragments are out of order",
             ),
             (self.fragments.iter().all(is_whole), "an ensemble is not of distinct bookies"),
+            (self.fragments.iter().all(has_ack_quorum), "an ensemble has too many vacancies"),
             (
                 match self.state {
                     LedgerState::Closed { last_entry, .. } => last_entry.next() >= last.first_entry,

@@ -88,18 +88,21 @@ fn not_enough_bookies_is_said() {
 #[test]
 fn a_ledger_is_spread_over_fewer_bookies_but_never_on_fewer_copies() {
     in_runtime(|| async {
-        for (bookies, spread) in [(6, Some(5)), (5, Some(5)), (4, Some(4)), (3, Some(3)), (2, None)]
-        {
+        let cases =
+            [(6, Some(5)), (5, Some(5)), (4, Some(4)), (3, Some(3)), (2, Some(3)), (1, None)];
+        for (bookies, spread) in cases {
             let cluster = Cluster::new(bookies);
             let created = cluster.client.create(quorum(5, 3, 2), "test", Recorder::new()).await;
             let Some(spread) = spread else {
-                assert!(matches!(created, Err(CreateError::NotEnoughBookies { needed: 3, .. })));
+                assert!(matches!(created, Err(CreateError::NotEnoughBookies { needed: 2, .. })));
                 continue;
             };
             let ledger = created.unwrap().ledger();
             let record = cluster.client.record(ledger).await.unwrap().unwrap();
             assert_eq!(record.quorum, quorum(spread, 3, 2));
-            assert_eq!(record.fragments[0].ensemble.len(), spread as usize);
+            let ensemble = &record.fragments[0].ensemble;
+            assert_eq!(ensemble.len(), spread as usize);
+            assert_eq!(ensemble.iter().any(|bookie| bookie.is_vacancy()), bookies == 2);
         }
     });
 }

@@ -19,7 +19,7 @@ pub(super) struct ClusterBookies {
     metadata: Metadata,
     drains: Drains,
     markers: Markers,
-    /// The number of bookies that a new ledger needs.
+    /// The number of bookies that a ledger with all its copies may use.
     ensemble: u32,
 }
 
@@ -111,8 +111,8 @@ impl BookieAdmin for ClusterBookies {
         let needed = self.ensemble as usize;
         if others < needed && !is_forced {
             let reason = format!(
-                "{others} other bookies take writes and {needed} are needed: new ledgers could not be \
-                 opened, and its copies would have nowhere to go"
+                "{others} other bookies take writes and {needed} are needed: its copies would have \
+                 nowhere to go"
             );
             return Err(BookieRefusal::NotNow(reason));
         }

@@ -7,13 +7,14 @@ use super::{Node, NodeConfig, NodeError, kafka_port};
 use crate::access::{CredentialSource, PURPOSE_TRANSACTIONS};
 use crate::broker::{Broker, BrokerAddresses, parse_listeners};
 use crate::client::BrokerPeers;
+use crate::connection::Connections;
 use crate::connection::tls::TlsPort;
 use crate::frontend::admin::AdvertisedAddresses;
 use crate::frontend::grpc::{GrpcConfig, GrpcFrontend};
 use crate::frontend::kafka::{KafkaConfig, KafkaFrontend};
 use crate::frontend::pulsar::{PulsarConfig, PulsarFrontend, host_for_tls};
 use crate::ledger::LedgerClient;
-use crate::runtime::{Runtime, is_any_host};
+use crate::runtime::{Runtime, ShutdownSignal, is_any_host};
 
 pub(super) struct BrokerPart {
     pub(super) broker: Broker,
@@ -119,6 +120,10 @@ impl BrokerPart {
         if let Some(kafka) = &kafka {
             node.admin.add_metrics(kafka.metrics());
         }
+        let mut ports = vec![pulsar.connections().clone(), node.admin.connections().clone()];
+        ports.extend(kafka.as_ref().map(|kafka| kafka.connections().clone()));
+        let disconnecting = disconnect_when_isolated(broker.clone(), ports, node.stop.signal());
+        runtime.tasks.detach("isolation", disconnecting);
         Ok(Self { broker, ledgers, pulsar, grpc, kafka })
     }
 
@@ -130,6 +135,23 @@ impl BrokerPart {
         if let Some(kafka) = self.kafka {
             kafka.stop().await;
         }
+    }
+}
+
+/// Closes the connections of clients whenever the broker becomes isolated, so that they turn to other
+/// brokers instead of waiting for answers.
+async fn disconnect_when_isolated(broker: Broker, ports: Vec<Connections>, stop: ShutdownSignal) {
+    let disconnecting = async {
+        loop {
+            broker.wait_for_isolation(true).await;
+            ports.iter().for_each(Connections::close_all);
+            broker.wait_for_isolation(false).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = stop.triggered() => {}
+        () = disconnecting => {}
     }
 }
 

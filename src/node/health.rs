@@ -1,10 +1,11 @@
 //! The node's health, for the routes below `/health`.
 
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 
-use super::restart::RestartCheck;
+use super::bookie_registry::RegisteredBookies;
+use super::restart::{Parts, RestartCheck};
 use crate::bookie::Bookie;
 use crate::broker::Broker;
 use crate::frontend::admin::Health;
@@ -16,6 +17,7 @@ pub(super) struct NodeHealth {
     reason: Mutex<Option<String>>,
     bookie: OnceLock<Bookie>,
     broker: OnceLock<Broker>,
+    pool: OnceLock<Arc<RegisteredBookies>>,
     restart: OnceLock<RestartCheck>,
 }
 
@@ -25,6 +27,7 @@ impl NodeHealth {
             reason: Mutex::new(Some("starting".to_owned())),
             bookie: OnceLock::new(),
             broker: OnceLock::new(),
+            pool: OnceLock::new(),
             restart: OnceLock::new(),
         }
     }
@@ -37,6 +40,11 @@ impl NodeHealth {
     /// Includes the broker in the node's health.
     pub(super) fn watch_broker(&self, broker: &Broker) {
         invariant!(self.broker.set(broker.clone()).is_ok(), "a node has a second broker");
+    }
+
+    /// Includes the other bookies in the answer whether the node can be stopped.
+    pub(super) fn watch_bookies(&self, pool: &Arc<RegisteredBookies>) {
+        invariant!(self.pool.set(Arc::clone(pool)).is_ok(), "a node has a second bookie pool");
     }
 
     /// Enables the answer whether the node can be stopped.
@@ -66,7 +74,9 @@ impl Health for NodeHealth {
         if let Some(reason) = self.bookie.get().and_then(|bookie| bookie.stats().poisoned) {
             return Err(format!("the journal is poisoned: {reason}"));
         }
-        match self.broker.get().map_or(0, Broker::topics_without_storage) {
+        let Some(broker) = self.broker.get() else { return Ok(()) };
+        broker.check_available().map_err(|reason| reason.to_string())?;
+        match broker.topics_without_storage() {
             0 => Ok(()),
             topics => Err(format!("storage accepts no messages of {topics} topics")),
         }
@@ -76,6 +86,7 @@ impl Health for NodeHealth {
         let Some(restart) = self.restart.get() else {
             return Err("the node is starting".to_owned());
         };
-        restart.answer(self.bookie.get().map(Bookie::id)).await
+        let (bookie, pool) = (self.bookie.get().map(Bookie::id), self.pool.get().map(Arc::as_ref));
+        restart.answer(Parts { bookie, pool, broker: self.broker.get() }).await
     }
 }

@@ -50,6 +50,14 @@ pub(super) async fn start_member(
     }
     let member = ReplicatedMetadata::start(runtime.clone(), member_config).await?;
     let group = RemoteMetadata::new(runtime.clone(), &addresses, RemoteMetadataConfig::default());
+    let (following, client) = (member.clone(), group.clone());
+    runtime.tasks.detach("metadata leader", async move {
+        let mut leader = String::new();
+        while let Some(next) = following.next_leader(&leader).await {
+            client.redirect(&next);
+            leader = next;
+        }
+    });
     Ok((Arc::new(OwnMetadata { member: member.clone(), group }), member))
 }
 

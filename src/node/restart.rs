@@ -1,13 +1,16 @@
 //! Decides whether this node can be stopped now, for `/health/safe-to-restart`: whether the other
-//! bookies keep enough copies of every ledger, and the metadata group its quorum.
+//! bookies keep enough copies of every ledger, another broker takes its topics, and the metadata
+//! group keeps its quorum.
 //!
-//! Based on registrations, marks of ledgers to repair, and the members' logs. A bookie that crashed
-//! counts until its session ends, and all ledgers are taken to have this node's replication.
+//! Based on registrations, probes of bookies, marks of ledgers to repair, and the members' logs. All
+//! ledgers are taken to have this node's replication.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::bookie_admin::ClusterBookies;
+use super::bookie_registry::RegisteredBookies;
+use crate::broker::Broker;
 use crate::domain::{BookieId, Instant};
 use crate::frontend::admin::{BookieAdmin, BookieRow};
 use crate::ledger::Quorum;
@@ -20,19 +23,18 @@ const ANSWER_AGE_MAX: Duration = Duration::from_secs(2);
 const LOOKS: u32 = 25;
 const LOOK_PAUSE: Duration = Duration::from_millis(200);
 
-/// The replication of ledgers.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Replication {
-    pub(super) quorum: Quorum,
-    /// The fewest writable bookies with which a ledger is created.
-    pub(super) bookies_min: u32,
+/// The roles of the node that have started, and its view of the bookies.
+pub(super) struct Parts<'a> {
+    pub(super) bookie: Option<BookieId>,
+    pub(super) pool: Option<&'a RegisteredBookies>,
+    pub(super) broker: Option<&'a Broker>,
 }
 
 pub(super) struct RestartCheck {
     runtime: Runtime,
     bookies: ClusterBookies,
     member: Option<ReplicatedMetadata>,
-    replication: Replication,
+    quorum: Quorum,
     /// Held while an answer is found, so that one request at a time reads metadata.
     state: tokio::sync::Mutex<State>,
 }
@@ -49,13 +51,13 @@ impl RestartCheck {
         runtime: Runtime,
         bookies: ClusterBookies,
         member: Option<ReplicatedMetadata>,
-        replication: Replication,
+        quorum: Quorum,
     ) -> Self {
-        Self { runtime, bookies, member, replication, state: tokio::sync::Mutex::default() }
+        Self { runtime, bookies, member, quorum, state: tokio::sync::Mutex::default() }
     }
 
-    /// Returns the reason that a node with this bookie must go on running, if there is one.
-    pub(super) async fn answer(&self, own: Option<BookieId>) -> Result<(), String> {
+    /// Returns the reason that the node must go on running, if there is one.
+    pub(super) async fn answer(&self, parts: Parts<'_>) -> Result<(), String> {
         let mut state = self.state.lock().await;
         let now = self.runtime.clock.now();
         if let Some((at, answer)) = &state.answer
@@ -63,21 +65,20 @@ impl RestartCheck {
         {
             return answer.clone();
         }
-        let answer = self.look(own, &mut state.unused).await;
+        let answer = self.look(parts, &mut state.unused).await;
         state.answer = Some((self.runtime.clock.now(), answer.clone()));
         answer
     }
 
-    async fn look(
-        &self,
-        own: Option<BookieId>,
-        unused: &mut BTreeSet<BookieId>,
-    ) -> Result<(), String> {
-        if let Some(own) = own {
-            self.look_at_bookies(own, unused).await?;
+    async fn look(&self, parts: Parts<'_>, unused: &mut BTreeSet<BookieId>) -> Result<(), String> {
+        if let Some(own) = parts.bookie {
+            self.look_at_bookies(own, parts.pool, unused).await?;
         }
-        match &self.member {
-            Some(member) => self.look_at_group(member).await,
+        if let Some(member) = &self.member {
+            self.look_at_group(member).await?;
+        }
+        match parts.broker {
+            Some(broker) => look_at_brokers(broker).await,
             None => Ok(()),
         }
     }
@@ -85,6 +86,7 @@ impl RestartCheck {
     async fn look_at_bookies(
         &self,
         own: BookieId,
+        pool: Option<&RegisteredBookies>,
         unused: &mut BTreeSet<BookieId>,
     ) -> Result<(), String> {
         let unknown = |error| format!("the state of the bookies is not known: {error}");
@@ -108,10 +110,15 @@ impl RestartCheck {
             }
             unused.insert(row.bookie);
         }
+        // A bookie that crashed stays registered until its session ends.
+        let pool = pool.ok_or("the node is starting")?;
+        if let Some(address) = pool.probe().await.first() {
+            return Err(format!("the bookie at {address} does not answer"));
+        }
         let others = |state: &str| {
             rows.iter().filter(|row| row.bookie != own && row.state == state).count() as u32
         };
-        check_copies(self.replication, others("serving"), others("read-only"))
+        check_copies(self.quorum, others("serving"))
     }
 
     /// Waits for the next change of metadata, because only the members that store it are known to run.
@@ -145,22 +152,27 @@ impl RestartCheck {
     }
 }
 
+/// Checks whether another broker can take over the topics.
+async fn look_at_brokers(broker: &Broker) -> Result<(), String> {
+    let unknown = |error| format!("the state of the brokers is not known: {error}");
+    let own = broker.addresses().map_err(unknown)?;
+    let brokers = broker.brokers().await.map_err(unknown)?;
+    match brokers.iter().any(|other| !other.leaving && other.addresses != *own) {
+        true => Ok(()),
+        false => Err("no other broker can take over the topics".to_owned()),
+    }
+}
+
 /// Checks whether the other bookies complete new entries and can be read from. All ledgers have all
-/// their copies; `writable` other bookies take new entries, and `read_only` ones do not.
-fn check_copies(replication: Replication, writable: u32, read_only: u32) -> Result<(), String> {
-    let Replication { quorum: Quorum { write, ack, .. }, bookies_min } = replication;
+/// their copies, and `writable` other bookies take new entries.
+fn check_copies(Quorum { write, ack, .. }: Quorum, writable: u32) -> Result<(), String> {
     if write == 1 {
         return Err("ledgers have a single copy".to_owned());
     }
-    // Either every open ledger keeps an ack quorum, or writers can choose other bookies.
-    let keeps_quorum = writable >= ack && ack + read_only < write;
-    if keeps_quorum || writable >= bookies_min {
+    if writable >= ack {
         return Ok(());
     }
-    Err(format!(
-        "{writable} other bookies take writes, too few for ledgers with {write} copies of which {ack} must be \
-         stored"
-    ))
+    Err(format!("{writable} other bookies take writes, and the ack quorum is {ack}"))
 }
 
 /// Checks whether the other voters are a quorum. One counts if its log reaches to `change`.
@@ -186,20 +198,13 @@ mod tests {
 
     #[test]
     fn the_other_bookies_must_complete_entries() {
-        let check = |(ensemble, write, ack), writable, read_only| {
-            let quorum = Quorum::new(ensemble, write, ack).unwrap();
-            let replication = Replication { quorum, bookies_min: ensemble };
-            check_copies(replication, writable, read_only).is_ok()
+        let check = |(ensemble, write, ack), writable| {
+            check_copies(Quorum::new(ensemble, write, ack).unwrap(), writable).is_ok()
         };
-        assert!(check((3, 3, 2), 2, 0));
-        assert!(!check((3, 3, 2), 1, 1), "one of three bookies is read-only");
-        assert!(!check((3, 3, 2), 1, 0));
-        assert!(check((3, 3, 2), 3, 1), "writers choose another bookie");
-        assert!(!check((2, 2, 2), 1, 0));
-        assert!(check((2, 2, 2), 2, 0));
-        assert!(check((5, 3, 2), 4, 0));
-        assert!(!check((5, 3, 2), 3, 1), "some entries have both bookies");
-        assert!(!check((1, 1, 1), 5, 0), "the only copy is here");
+        assert!(check((3, 3, 2), 2) && !check((3, 3, 2), 1));
+        assert!(check((2, 2, 2), 2) && !check((2, 2, 2), 1));
+        assert!(check((5, 3, 2), 2), "writers create narrower ledgers");
+        assert!(!check((1, 1, 1), 5), "the only copy is here");
     }
 
     #[test]

@@ -14,7 +14,7 @@ use super::group_admin::OwnGroup;
 use super::health::NodeHealth;
 use super::metrics::{BookieMetrics, MemberMetrics, RepairMetrics};
 use super::own_metadata::{serve as serve_metadata, start_member};
-use super::restart::{Replication, RestartCheck};
+use super::restart::RestartCheck;
 use super::{Node, NodeConfig, NodeError};
 use crate::access::Gate;
 use crate::bookie::{Bookie, BookieService};
@@ -81,8 +81,7 @@ pub(super) async fn start(runtime: Runtime, mut config: NodeConfig) -> Result<No
         admin.set_group(Arc::new(OwnGroup::new(&nodes, &metadata, member, &addresses)));
         admin.add_metrics(Arc::new(MemberMetrics(member.clone())));
     }
-    let replication = Replication { quorum, bookies_min: config.ledger.bookies_min(quorum) };
-    let restart = RestartCheck::new(nodes.clone(), bookies(), member.clone(), replication);
+    let restart = RestartCheck::new(nodes.clone(), bookies(), member.clone(), quorum);
     health.watch_cluster(restart);
     let mut node = Node {
         metadata,
@@ -167,6 +166,9 @@ async fn start_roles(
         }
         false => None,
     };
+    if let Some(ledgers) = &ledgers {
+        node.health.watch_bookies(&ledgers.bookies);
+    }
     // A node that cannot be reached has no other bookie to copy from.
     node.repair = match (&ledgers, &node.bookie) {
         _ if config.is_standalone() => None,
@@ -187,11 +189,12 @@ async fn start_roles(
     if roles.broker
         && let Some(ledgers) = ledgers
     {
-        // Before that no topic could be opened, and clients would only be asked to retry.
-        let enough = config.ledger.bookies_min(config.broker.quorum);
-        node.health.not_ready(&format!("waiting for {enough} bookies that take writes"));
+        // Before that no topic could be opened, and clients would only be asked to retry. Read-only
+        // bookies count: consuming and deleting must go on.
+        let enough = config.broker.quorum.ack;
+        node.health.not_ready(&format!("waiting for {enough} bookies"));
         let LedgerPart { bookies, client } = ledgers;
-        node.failing().unless(bookies.wait_for_writable(enough as usize)).await?;
+        node.failing().unless(bookies.wait_for(enough as usize)).await?;
         node.broker = Some(BrokerPart::start(runtime, config, node, client).await?);
     }
     Ok(())

@@ -451,7 +451,7 @@ fn configure(host: &str, index: usize, roles: Roles, plan: &Plan) -> NodeConfig 
         lost_bookie_grace: plan.lost_bookie_grace,
         open_tail_grace: plan.open_tail_grace,
         audit_interval: Duration::from_secs(3),
-        check_interval: Duration::from_secs(10),
+        check_interval: plan.check_interval,
         check_samples: 0,
         replicator_interval: Duration::from_secs(2),
         batch_entries: 16,

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use super::availability_marks::AVAILABILITY_MARKS;
 use super::bundle_log_marks::BUNDLE_LOG_MARKS;
 use super::kafka_marks::KAFKA_MARKS;
 
@@ -55,7 +56,7 @@ pub(super) const fn unit(tests: &'static str, name: &'static str) -> ListedMark 
     ListedMark { name, reach: Reach::Unit(tests) }
 }
 
-const fn scenario(tests: &'static str, name: &'static str) -> ListedMark {
+pub(super) const fn scenario(tests: &'static str, name: &'static str) -> ListedMark {
     ListedMark { name, reach: Reach::Scenario(tests) }
 }
 
@@ -68,7 +69,8 @@ pub(super) const fn hard(why: &'static str, name: &'static str) -> ListedMark {
 }
 
 /// The lists of marks, each sorted by name.
-pub const LISTS: &[&[ListedMark]] = &[GENERAL_MARKS, BUNDLE_LOG_MARKS, KAFKA_MARKS];
+pub const LISTS: &[&[ListedMark]] =
+    &[GENERAL_MARKS, AVAILABILITY_MARKS, BUNDLE_LOG_MARKS, KAFKA_MARKS];
 pub static MARKS: LazyLock<Vec<ListedMark>> = LazyLock::new(|| LISTS.concat());
 
 const GENERAL_MARKS: &[ListedMark] = &[
@@ -501,6 +503,7 @@ const GENERAL_MARKS: &[ListedMark] = &[
     seeds(100, "repair: a bookie's place was given to another"),
     scenario("bookie_loss::publishing_goes_on", "repair: a ledger is left for later"),
     seeds(100, "repair: a ledger is locked by another replicator"),
+    scenario("bookie_loss::publishing_goes_on_without", "repair: a ledger waits for a bookie"),
     seeds(1_000, "repair: a marked ledger is gone"),
     hard(
         "two auditors, or an auditor and a bookie, mark one ledger at once",
@@ -513,17 +516,12 @@ const GENERAL_MARKS: &[ListedMark] = &[
     seeds(10_000, "repair: a session was lost"),
     property("repair_model::repair_keeps_every_copy", "repair: all sources asked again"),
     property("repair_model::repair_keeps_every_copy", "repair: an open tail was fenced"),
-    scenario(
-        "bookie_loss::publishing_goes_on_without",
-        "repair: an open tail without a spare is left alone",
-    ),
     hard("the bookie that copies go to fails under the copy", "repair: another target is chosen"),
     seeds(100, "repair: copies written again where they were missing"),
     hard(
         "beyond the promises: every copy of an entry is lost",
         "repair: no replica has a good copy of an entry",
     ),
-    scenario("bookie_loss::publishing_goes_on_without", "repair: no spare bookie for a copy"),
     property("repair_model::a_copy_that_took", "repair: the record changed during a copy"),
     hard(
         "the bookie that copies go to falls silent under the copy",

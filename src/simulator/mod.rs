@@ -1,6 +1,7 @@
 //! Deterministic simulator: one seed determines one process, one world, one history and one
 //! verdict. It talks to the cluster as a client and looks inside only through handles of `node`.
 
+mod availability_marks;
 pub mod branch;
 mod bundle_log_marks;
 /// One invariant per file.

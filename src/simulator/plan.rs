@@ -173,6 +173,8 @@ pub struct Plan {
     pub lost_bookie_grace: Duration,
     /// Time after which an open ledger of a lost bookie is fenced.
     pub open_tail_grace: Duration,
+    /// Pause between two checks of all copies by the auditor.
+    pub check_interval: Duration,
     /// Log size after which metadata takes a snapshot; small values make snapshots frequent.
     pub metadata_log_bytes: u64,
     /// Entries kept in the log after a snapshot; small values force members that were away to
@@ -402,6 +404,7 @@ impl Plan {
                 && draw.chance("probes", PROBES_PERCENT),
             lost_bookie_grace: Duration::from_secs(draw.pick("lost grace", &[1, 5, 20])),
             open_tail_grace: Duration::from_secs(draw.pick("tail grace", &[1, 10])),
+            check_interval: Duration::from_secs(10),
             metadata_log_bytes: draw.pick("metadata log", &[8 * 1024, 64 * 1024, 16 * 1024 * 1024]),
             metadata_log_kept: draw.pick("metadata log kept", &[0, 20, 1000]),
             metadata_snapshot_part: draw.pick("metadata part", &[1024, 1024 * 1024]),

@@ -31,6 +31,14 @@ impl BookiePool for TracedBookies {
         self.bookies.writable()
     }
 
+    fn registered(&self) -> Vec<BookieId> {
+        self.bookies.registered()
+    }
+
+    fn is_reachable(&self, id: BookieId) -> bool {
+        self.bookies.is_reachable(id)
+    }
+
     fn rack(&self, id: BookieId) -> Rack {
         self.bookies.rack(id)
     }

@@ -168,7 +168,7 @@ impl BundleLog {
     }
 
     /// Ends the log here, and all its loaded topics with it.
-    pub(super) fn end(&self, reason: &str) {
+    pub(in crate::broker) fn end(&self, reason: &str) {
         self.ended.set(true);
         let holders = std::mem::take(&mut *self.holders.lock());
         for holder in holders.into_values() {

@@ -54,6 +54,11 @@ impl NumberedLog {
         (at != 0).then_some(Instant(at))
     }
 
+    /// Gives the log up without closing it. The next owner recovers it.
+    pub(in crate::broker) fn depose(&self, reason: &str) {
+        self.shared.events.send(LedgerEvent::Deposed(reason.to_owned()));
+    }
+
     /// Returns the size of what the topic's record does not have yet.
     pub(in crate::broker) fn open_bytes(&self) -> u64 {
         let chain = self.shared.chain.lock();

@@ -28,6 +28,8 @@ pub(super) enum Input {
     Release(Bundle, oneshot::Sender<Answer>),
     Stop(oneshot::Sender<Answer>),
     Seen(Bundle, Revision, Option<OwnershipRecord>),
+    /// The broker is isolated.
+    Abandon,
 }
 
 /// The ownership task.
@@ -84,6 +86,10 @@ impl Driver {
                     Input::Release(bundle, reply) => Event::Release(bundle, self.token(reply)),
                     Input::Stop(reply) => Event::Stop(self.token(reply)),
                     Input::Seen(bundle, version, record) => Event::Seen(bundle, version, record),
+                    Input::Abandon => {
+                        self.topics.abandon("the broker is cut off from the cluster");
+                        Event::Abandon
+                    }
                 };
                 self.take(event);
             }
@@ -148,6 +154,7 @@ impl Driver {
                     Event::Released(bundle, attempt)
                 }));
             }
+            Effect::Lost(bundle) => tracing::warn!(%bundle, "bundle lost"),
             Effect::Answer(token, answer) => {
                 if let Some(reply) = self.replies.remove(&token) {
                     // The receiver may be gone.

@@ -10,6 +10,7 @@ use tokio::sync::oneshot;
 use super::bundle::Bundle;
 use super::division::replaced;
 use super::driver::{self, Driver, Input};
+use super::isolation::Isolation;
 use super::load::{LoadFigures, choose};
 use super::load_meter::LoadMeter;
 use super::machine::Answer;
@@ -67,11 +68,11 @@ impl Leader {
     }
 }
 
-struct Joined {
-    instance: BrokerInstance,
+pub(super) struct Joined {
+    pub(super) instance: BrokerInstance,
     addresses: BrokerAddresses,
-    inputs: MailboxSender<Input>,
-    registration: Registration,
+    pub(super) inputs: MailboxSender<Input>,
+    pub(super) registration: Registration,
 }
 
 /// Ownership of bundles in the cluster.
@@ -82,6 +83,7 @@ pub(in crate::broker) struct Ownership {
     pub(super) topics: Arc<TopicRegistry>,
     pub(in crate::broker) namespaces: Arc<Namespaces>,
     joined: OnceLock<Joined>,
+    pub(super) isolation: Isolation,
     pub(super) meter: Arc<Mutex<LoadMeter>>,
     pub(in crate::broker) history: Arc<TrafficHistory>,
     stop: Shutdown,
@@ -102,6 +104,7 @@ impl Ownership {
             runtime,
             metadata,
             config,
+            isolation: Isolation::new(topics.context().config.quorum),
             topics,
             namespaces: Arc::new(namespaces),
             joined: OnceLock::new(),
@@ -161,6 +164,8 @@ impl Ownership {
         if self.joined.set(joined).is_err() {
             tracing::warn!("the broker joined twice");
         }
+        self.spawn_until_stop("availability", Arc::clone(self).watch_availability());
+        self.spawn_until_stop("broker watch", Arc::clone(self).follow_peers());
         self.spawn_until_stop("divisions", Arc::clone(self).follow_divisions());
         if !self.config.shedding_interval.is_zero() {
             self.spawn_until_stop("shedding", Arc::clone(self).shed());
@@ -188,7 +193,7 @@ impl Ownership {
         self.outdated.signal().triggered().await;
     }
 
-    fn joined(&self) -> Result<&Joined, BrokerError> {
+    pub(super) fn joined(&self) -> Result<&Joined, BrokerError> {
         let not_yet = || BrokerError::NotReady("the broker has not joined the cluster".to_owned());
         self.joined.get().ok_or_else(not_yet)
     }
@@ -203,6 +208,7 @@ impl Ownership {
         &self,
         name: &TopicName,
     ) -> Result<Bundle, BrokerError> {
+        self.refuse_if_isolated()?;
         Ok(self.namespaces.division(name.namespace()).await?.bundle_of(name))
     }
 
@@ -256,6 +262,7 @@ impl Ownership {
     }
 
     async fn acquire(&self, bundle: &Bundle) -> Result<Answer, BrokerError> {
+        self.refuse_if_isolated()?;
         let answer = self.ask(|reply| Input::Acquire(bundle.clone(), reply)).await?;
         let division = self.namespaces.division(&bundle.namespace).await;
         if division.is_ok_and(|division| !division.has(bundle)) {

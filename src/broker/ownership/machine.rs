@@ -40,6 +40,8 @@ pub enum Event {
     Released(Bundle, u64),
     /// A request to release everything and acquire nothing any more.
     Stop(Token),
+    /// The broker cannot serve: its bundles are closed without writing anything.
+    Abandon,
 }
 
 /// The state of a bundle's record.
@@ -72,6 +74,8 @@ pub enum Effect {
     Close(Bundle, u64),
     /// Write that the bundle has no owner.
     Release(Bundle, u64, OwnershipRecord, Expect),
+    /// Log that the bundle was closed without a release.
+    Lost(Bundle),
     Answer(Token, Answer),
 }
 
@@ -135,11 +139,9 @@ impl Machine {
             Event::Released(bundle, attempt) => self.released(&bundle, attempt, &mut effects),
             Event::Stop(token) => {
                 self.stopping.push(token);
-                let owned: Vec<Bundle> = self.owned().map(|(bundle, _)| bundle.clone()).collect();
-                for bundle in owned {
-                    self.close(bundle, false, Vec::new(), &mut effects);
-                }
+                self.close_all(false, &mut effects);
             }
+            Event::Abandon => self.close_all(true, &mut effects),
         }
         if self.bundles.is_empty() {
             effects
@@ -306,6 +308,13 @@ impl Machine {
         }
     }
 
+    fn close_all(&mut self, lost: bool, effects: &mut Vec<Effect>) {
+        let owned: Vec<Bundle> = self.owned().map(|(bundle, _)| bundle.clone()).collect();
+        for bundle in owned {
+            self.close(bundle, lost, Vec::new(), effects);
+        }
+    }
+
     /// Starts closing an owned bundle.
     fn close(
         &mut self,
@@ -333,6 +342,7 @@ impl Machine {
         let waiters = std::mem::take(waiters);
         if *lost {
             self.bundles.remove(&bundle);
+            effects.push(Effect::Lost(bundle));
             effects.extend(waiters.into_iter().map(|token| Effect::Answer(token, Answer::Done)));
             return;
         }

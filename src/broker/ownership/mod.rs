@@ -3,11 +3,13 @@
 //! owner is stopped by the compare-and-set of the topic record and by fencing
 //! (`docs/internals/ownership.md`).
 
+mod availability;
 pub mod bundle;
 mod division;
 mod division_record;
 mod driver;
 mod handle;
+mod isolation;
 mod listeners;
 pub mod load;
 mod load_meter;
@@ -21,6 +23,7 @@ pub mod shedding;
 #[cfg(test)]
 mod tests;
 
+pub use availability::Unavailable;
 pub use bundle::Bundle;
 pub(super) use division::replaced;
 pub use division::{Division, Lineage, Reshape};

@@ -9,9 +9,10 @@ use tokio::sync::oneshot;
 
 use super::load::LoadFigures;
 use super::record::{BROKERS_PREFIX, BrokerAddresses, BrokerInstance, BrokerRecord};
+use crate::domain::Instant;
 use crate::metadata::{Expect, Metadata, MetadataError, RestoreRecord, SessionId};
 use crate::reached;
-use crate::runtime::{Mailbox, MailboxSender, Runtime, Shutdown, mailbox};
+use crate::runtime::{Mailbox, MailboxSender, Mutex, Runtime, Shutdown, mailbox};
 
 /// Brokers of a cluster that are read; more are ignored.
 pub(in crate::broker) const BROKERS_MAX: usize = 1000;
@@ -24,15 +25,28 @@ pub(super) type Measure = Arc<dyn Fn() -> LoadFigures + Send + Sync>;
 enum Input {
     Leave(oneshot::Sender<()>),
     End(oneshot::Sender<()>),
+    /// The state of `Shared::is_withdrawn` has changed.
+    Wake,
+}
+
+/// The state that the broker reads and sets without waiting for a heartbeat.
+#[derive(Default)]
+struct Shared {
+    /// The time until which the session is known to last.
+    session_until: Instant,
+    /// True while the broker must not be listed. It keeps its session, to notice metadata's return.
+    is_withdrawn: bool,
 }
 
 pub(super) struct Registration {
     runtime: Runtime,
     inputs: MailboxSender<Input>,
     registered: Shutdown,
+    shared: Arc<Mutex<Shared>>,
 }
 
 struct Registrar {
+    shared: Arc<Mutex<Shared>>,
     runtime: Runtime,
     metadata: Metadata,
     instance: BrokerInstance,
@@ -86,7 +100,9 @@ impl Registration {
     ) -> Self {
         let registered = Shutdown::new();
         let (inputs, receiver) = mailbox(4);
+        let shared: Arc<Mutex<Shared>> = Arc::default();
         let registrar = Registrar {
+            shared: Arc::clone(&shared),
             runtime: runtime.clone(),
             metadata,
             instance,
@@ -101,12 +117,24 @@ impl Registration {
             restores: RestoreWatch { known: None, outdated },
         };
         runtime.tasks.spawn("broker registration", registrar.run(receiver));
-        Self { runtime: runtime.clone(), inputs, registered }
+        Self { runtime: runtime.clone(), inputs, registered, shared }
     }
 
     /// Completes after the first registration.
     pub(super) async fn registered(&self) {
         self.registered.signal().triggered().await;
+    }
+
+    /// Returns whether the session was renewed within its time to live.
+    pub(super) fn has_session(&self) -> bool {
+        self.runtime.clock.now() < self.shared.lock().session_until
+    }
+
+    /// Removes the broker from the list of brokers, so that others take its bundles, or lists it again.
+    pub(super) fn withdraw(&self, is_withdrawn: bool) {
+        self.shared.lock().is_withdrawn = is_withdrawn;
+        // If the queue is full, a heartbeat is due anyway.
+        let _ = self.inputs.try_send(Input::Wake);
     }
 
     /// Announces that the broker takes no more bundles, and waits briefly for the write.
@@ -164,6 +192,7 @@ impl Registrar {
                         self.leaving = true;
                         waiting.push(reply);
                     }
+                    Input::Wake => {}
                     Input::End(reply) => {
                         if let Some(session) = self.session.take() {
                             // If this fails, the session expires by itself.
@@ -190,6 +219,16 @@ impl Registrar {
                 session
             }
         };
+        let is_withdrawn = {
+            let mut shared = self.shared.lock();
+            // Counted from the answer, because the call may have searched for a new leader first.
+            shared.session_until = self.runtime.clock.now() + self.time_to_live;
+            shared.is_withdrawn
+        };
+        if is_withdrawn {
+            self.published = None;
+            return self.unlist().await;
+        }
         if !self.cleared {
             self.clear_former_starts().await?;
             self.cleared = true;
@@ -205,6 +244,12 @@ impl Registrar {
         self.published = Some(record);
         self.registered.trigger();
         Ok(())
+    }
+
+    async fn unlist(&self) -> Result<(), MetadataError> {
+        let key = self.instance.key();
+        let Some(found) = self.metadata.get(&key).await? else { return Ok(()) };
+        self.metadata.delete(&key, Expect::Version(found.version)).await
     }
 
     /// Deletes registrations of earlier starts at this address. Only one process can listen on an

@@ -119,6 +119,7 @@ impl World {
                 let _ = self.put(record, expect);
                 self.answers.push((broker, Event::Released(bundle, attempt)));
             }
+            Effect::Lost(_) => assert!(self.open[broker].is_none(), "lost, but still served"),
             Effect::Answer(token, answer) => {
                 assert!(self.answered.insert(token), "answered twice");
                 if answer == Answer::Here {

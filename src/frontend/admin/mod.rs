@@ -204,6 +204,11 @@ impl AdminFrontend {
         self.state.set_clients(clients);
     }
 
+    /// Returns the connections of the HTTP port, WebSockets included.
+    pub fn connections(&self) -> &Connections {
+        &self.state.connections
+    }
+
     /// Returns the bound address with the actual port.
     pub fn local_address(&self) -> &str {
         &self.address

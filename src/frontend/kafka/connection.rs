@@ -74,6 +74,11 @@ impl Shared {
         self.cluster_id.get_or_try_init(|| self.broker.cluster_id()).await.cloned()
     }
 
+    /// Returns the cluster's id if it has been read before.
+    pub(super) fn known_cluster_id(&self) -> Option<String> {
+        self.cluster_id.get().cloned()
+    }
+
     /// Parses `topic` or `tenant/namespace/topic`.
     pub(super) fn topic_name(&self, text: &str) -> Result<TopicName, Refusal> {
         let name = match text.contains('/') {
@@ -192,12 +197,16 @@ impl Connection {
         Some(Node { id, host: host.trim_matches(['[', ']']).to_owned(), port: port.parse().ok()? })
     }
 
-    /// Returns the registered brokers. Of two starts at one address, only the later is alive.
+    /// Returns the registered brokers.
     pub(super) async fn nodes(&self) -> Result<Vec<Node>, BrokerError> {
-        let all = self.broker.nodes().await?;
+        Ok(self.nodes_of(&self.broker.nodes().await?))
+    }
+
+    /// Returns brokers as this client reaches them. Of two starts at one address, only the later is alive.
+    pub(super) fn nodes_of(&self, all: &[(i32, BrokerAddresses)]) -> Vec<Node> {
         let nodes = all.iter().filter_map(|(id, addresses)| self.node(*id, addresses));
         let nodes: BTreeMap<_, _> = nodes.map(|one| ((one.host.clone(), one.port), one)).collect();
-        Ok(nodes.into_values().collect())
+        nodes.into_values().collect()
     }
 
     /// Returns the client's role; `None` if it has not logged in.

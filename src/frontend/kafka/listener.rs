@@ -18,6 +18,7 @@ const CONNECTIONS_MAX: usize = 10_000;
 /// A running Kafka front end. Dropping it does not stop it.
 pub struct KafkaFrontend {
     local_address: String,
+    connections: Connections,
     metrics: Arc<Metrics>,
     stop: Shutdown,
     serving: Task<()>,
@@ -30,12 +31,16 @@ impl KafkaFrontend {
         let metrics = Arc::new(Metrics::new(connections.clone()));
         let shared = Arc::new(Shared::new(runtime.clone(), broker, config, Arc::clone(&metrics)));
         let (local_address, stop) = (port.local_address(), Shutdown::new());
-        let signal = stop.signal();
+        let (accepting, signal) = (connections.clone(), stop.signal());
         let serving = runtime.tasks.spawn("kafka-listener", async move {
             let serve = |accepted, open| serve(Arc::clone(&shared), accepted, open);
-            connections.serve(port, signal, serve).await;
+            accepting.serve(port, signal, serve).await;
         });
-        Self { local_address, metrics, stop, serving }
+        Self { local_address, connections, metrics, stop, serving }
+    }
+
+    pub const fn connections(&self) -> &Connections {
+        &self.connections
     }
 
     pub fn metrics(&self) -> Arc<dyn MetricSource> {

@@ -185,6 +185,10 @@ impl Requests {
         if self.connection.login.lock().has_failed() {
             return Err(Close("the login has failed".to_owned()));
         }
+        // A client would keep asking a broker to which it is connected.
+        if self.connection.is_used.get().is_some() && self.connection.broker.is_isolated() {
+            return Err(Close(api::ISOLATED.to_owned()));
+        }
         if self.connection.principal().is_some() {
             self.answered_at = Some(self.connection.runtime.clock.now());
         }

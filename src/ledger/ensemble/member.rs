@@ -88,6 +88,12 @@ impl Member {
     }
 }
 
+/// Returns the mask of the positions that have no bookie.
+pub(in crate::ledger) fn vacancies(members: &[Member]) -> u64 {
+    let vacant = members.iter().enumerate().filter(|(_, member)| member.bookie.is_vacancy());
+    vacant.fold(0, |mask, (position, _)| mask | 1 << position)
+}
+
 /// Formats an ensemble for a log line: bookie ids separated by spaces.
 pub(in crate::ledger) struct Listed<'a>(pub(in crate::ledger) &'a [BookieId]);
 

@@ -1,7 +1,9 @@
 //! The choice of bookies for a ledger: random, with every write set over as many racks as possible.
 
+use std::collections::BTreeSet;
+
 use crate::domain::{BookieId, Rack};
-use crate::ledger::{BookiePool, Quorum};
+use crate::ledger::{BookiePool, CreateError, Quorum};
 use crate::runtime::Random;
 
 /// Most random ensembles drawn; the best one is used. The first one without shared racks ends the
@@ -26,22 +28,22 @@ pub struct Placement<'a> {
 }
 
 impl Placement<'_> {
-    /// Chooses distinct bookies for a new ensemble. Returns `None` if there are too few bookies or
-    /// racks.
-    pub fn ensemble(&self, random: &Random) -> Option<Vec<BookieId>> {
+    /// Chooses distinct bookies for the first `filled` positions of a new ensemble and leaves the
+    /// others vacant. Returns `None` if there are too few bookies or racks.
+    fn ensemble(&self, filled: usize, random: &Random) -> Option<Vec<BookieId>> {
         let mut candidates = self.writable.to_vec();
         candidates.sort_unstable();
         candidates.dedup();
-        if candidates.len() < self.spread.quorum.ensemble as usize {
+        if candidates.len() < filled {
             return None;
         }
         let mut best: Option<(usize, Vec<BookieId>)> = None;
         // The last draw prefers the rack with the most candidates, which in practice finds a valid
         // ensemble if one exists.
         for draw in 0..=DRAWS_MAX {
-            let drawn = self.draw(candidates.clone(), draw == DRAWS_MAX, random);
+            let drawn = self.draw(candidates.clone(), filled, draw == DRAWS_MAX, random);
             let shared = self.shared_racks(&drawn);
-            if !self.has_enough_racks(&drawn) {
+            if !self.has_enough_racks(&drawn.iter().copied().map(Some).collect::<Vec<_>>()) {
                 continue;
             }
             if best.as_ref().is_none_or(|(least, _)| shared < *least) {
@@ -76,10 +78,7 @@ impl Placement<'_> {
             let bookie = spares[spare];
             let mut with = places.clone();
             with[position] = Some(bookie);
-            // Positions that are still empty may get a better rack, so only a complete ensemble is
-            // checked.
-            let whole: Option<Vec<BookieId>> = with.iter().copied().collect();
-            if whole.is_some_and(|whole| !self.has_enough_racks(&whole)) {
+            if !self.has_enough_racks(&with) {
                 break;
             }
             spares.swap_remove(spare);
@@ -92,16 +91,20 @@ impl Placement<'_> {
     fn draw(
         &self,
         mut candidates: Vec<BookieId>,
+        filled: usize,
         fullest_first: bool,
         random: &Random,
     ) -> Vec<BookieId> {
         let mut places: Vec<Option<BookieId>> = vec![None; self.spread.quorum.ensemble as usize];
-        for position in 0..places.len() {
+        for position in 0..filled {
             if let Some(index) = self.pick(&places, position, &candidates, fullest_first, random) {
                 places[position] = Some(candidates.swap_remove(index));
             }
         }
-        places.into_iter().flatten().collect()
+        let or_vacancy = |(position, place): (usize, Option<BookieId>)| {
+            place.unwrap_or(BookieId::vacancy(position))
+        };
+        places.into_iter().enumerate().map(or_vacancy).collect()
     }
 
     /// Returns the index of the candidate that shares its rack with the fewest neighbours of the
@@ -117,7 +120,8 @@ impl Placement<'_> {
         let racks: Vec<Rack> = candidates.iter().map(|bookie| (self.rack_of)(*bookie)).collect();
         let neighbours: Vec<Rack> = (0..places.len())
             .filter(|other| *other != position && self.share_a_write_set(*other, position))
-            .filter_map(|other| places[other].map(self.rack_of))
+            .filter_map(|other| places[other].filter(|bookie| !bookie.is_vacancy()))
+            .map(self.rack_of)
             .collect();
         let cost = |rack: &Rack| {
             let shared = neighbours.iter().filter(|other| *other == rack).count();
@@ -138,7 +142,8 @@ impl Placement<'_> {
 
     /// Counts pairs of positions that share a write set and a rack.
     fn shared_racks(&self, ensemble: &[BookieId]) -> usize {
-        let racks: Vec<Rack> = ensemble.iter().map(|bookie| (self.rack_of)(*bookie)).collect();
+        let bookies = ensemble.iter().take_while(|bookie| !bookie.is_vacancy());
+        let racks: Vec<Rack> = bookies.map(|bookie| (self.rack_of)(*bookie)).collect();
         let pairs = (0..racks.len()).flat_map(|one| (0..one).map(move |other| (one, other)));
         pairs
             .filter(|(one, other)| {
@@ -147,33 +152,55 @@ impl Placement<'_> {
             .count()
     }
 
-    fn has_enough_racks(&self, ensemble: &[BookieId]) -> bool {
-        let size = ensemble.len();
-        let demanded = self.spread.racks_min.min(self.spread.quorum.write) as usize;
+    /// Returns whether every write set is on enough racks. A position that is still to be chosen
+    /// (`None`) counts as a rack of its own. So does a vacancy, but not towards the ack quorum.
+    fn has_enough_racks(&self, places: &[Option<BookieId>]) -> bool {
+        let Quorum { write, ack, .. } = self.spread.quorum;
+        let demanded = self.spread.racks_min.min(write) as usize;
         demanded <= 1
-            || (0..size).all(|first| {
-                let write_set =
-                    (0..self.spread.quorum.write as usize).map(|k| ensemble[(first + k) % size]);
-                let mut racks: Vec<Rack> = write_set.map(self.rack_of).collect();
-                racks.sort_unstable();
-                racks.dedup();
-                racks.len() >= demanded
+            || (0..places.len()).all(|first| {
+                let (mut racks, mut unchosen, mut vacancies) = (BTreeSet::new(), 0, 0);
+                for k in 0..write as usize {
+                    match places[(first + k) % places.len()] {
+                        None => unchosen += 1,
+                        Some(bookie) if bookie.is_vacancy() => vacancies += 1,
+                        Some(bookie) => _ = racks.insert((self.rack_of)(bookie)),
+                    }
+                }
+                let storing = racks.len() + unchosen;
+                storing + vacancies >= demanded && storing >= demanded.min(ack as usize)
             })
     }
 }
 
-/// Chooses the bookies of a new ledger from the writable ones of the pool.
+/// Chooses the widest possible ensemble for a new ledger from the writable bookies of the pool, and
+/// returns it with its quorum. Unreachable bookies are chosen only to complete a write quorum.
 pub fn choose_ensemble(
     bookies: &dyn BookiePool,
-    spread: Spread,
+    wished: Spread,
     random: &Random,
-) -> Option<Vec<BookieId>> {
+) -> Result<(Quorum, Vec<BookieId>), CreateError> {
+    let Quorum { ensemble, write, ack } = wished.quorum;
+    let (mut writable, unreachable): (Vec<_>, Vec<_>) =
+        bookies.writable().into_iter().partition(|bookie| bookies.is_reachable(*bookie));
+    let lacking = (write as usize).saturating_sub(writable.len());
+    writable.extend(unreachable.into_iter().take(lacking));
+    let available = u32::try_from(writable.len()).unwrap_or(u32::MAX);
+    if available < ack {
+        return Err(CreateError::NotEnoughBookies { needed: ack, available });
+    }
     let rack_of = |bookie| bookies.rack(bookie);
-    let writable = bookies.writable();
-    Placement { writable: &writable, rack_of: &rack_of, spread }.ensemble(random)
+    let widest = (ack..=ensemble.min(available)).rev().find_map(|filled| {
+        let quorum = Quorum { ensemble: filled.max(write), write, ack };
+        let spread = Spread { quorum, ..wished };
+        let placement = Placement { writable: &writable, rack_of: &rack_of, spread };
+        Some((quorum, placement.ensemble(filled as usize, random)?))
+    });
+    widest.ok_or(CreateError::NotEnoughRacks { needed: wished.racks_min.min(ack) })
 }
 
-/// Chooses replacements for failed positions from the writable bookies of the pool.
+/// Chooses replacements for failed or vacant positions from the writable, reachable bookies of the
+/// pool.
 pub fn choose_replacements(
     bookies: &dyn BookiePool,
     spread: Spread,
@@ -182,7 +209,8 @@ pub fn choose_replacements(
     random: &Random,
 ) -> Vec<(usize, BookieId)> {
     let rack_of = |bookie| bookies.rack(bookie);
-    let writable = bookies.writable();
+    let mut writable = bookies.writable();
+    writable.retain(|bookie| bookies.is_reachable(*bookie));
     Placement { writable: &writable, rack_of: &rack_of, spread }
         .replacements(ensemble, failed, random)
 }
@@ -213,6 +241,12 @@ mod tests {
         Placement { writable, rack_of, spread: Spread { quorum, racks_min } }
     }
 
+    impl Placement<'_> {
+        fn full(&self, random: &Random) -> Option<Vec<BookieId>> {
+            self.ensemble(self.spread.quorum.ensemble as usize, random)
+        }
+    }
+
     fn anywhere(_: BookieId) -> Rack {
         Rack::default()
     }
@@ -233,7 +267,7 @@ mod tests {
         let placement = placed(&all, &anywhere, quorum(3, 3, 2), 1);
         let mut seen = std::collections::BTreeSet::new();
         for _ in 0..50 {
-            let ensemble = placement.ensemble(&random).unwrap();
+            let ensemble = placement.full(&random).unwrap();
             assert!(ensemble.iter().all(|a| ensemble.iter().filter(|b| a == *b).count() == 1));
             seen.extend(ensemble.iter().copied());
             let found = placement.replacements(&ensemble, &[0, 1, 2], &random);
@@ -249,7 +283,7 @@ mod tests {
             }
         }
         assert_eq!(seen.len(), all.len(), "every bookie gets its share");
-        assert_eq!(placed(&all, &anywhere, quorum(6, 3, 2), 1).ensemble(&random), None);
+        assert_eq!(placed(&all, &anywhere, quorum(6, 3, 2), 1).full(&random), None);
     }
 
     #[test]
@@ -264,14 +298,14 @@ mod tests {
         let all = bookies(&[0, 1, 2, 3, 4, 5, 10, 11, 20]);
         let placement = placed(&all, &by_tens, quorum(3, 3, 2), 3);
         for _ in 0..50 {
-            let ensemble = placement.ensemble(&random).unwrap();
+            let ensemble = placement.full(&random).unwrap();
             assert_eq!(racks(&ensemble), 3, "{ensemble:?}");
         }
         // Striped: every two neighbours, including the last and the first, are in different racks.
         let all = bookies(&[0, 1, 10, 11]);
         let placement = placed(&all, &by_tens, quorum(4, 2, 2), 2);
         for _ in 0..50 {
-            let ensemble = placement.ensemble(&random).unwrap();
+            let ensemble = placement.full(&random).unwrap();
             for position in 0..4 {
                 assert_eq!(racks(&[ensemble[position], ensemble[(position + 1) % 4]]), 2);
             }
@@ -282,11 +316,25 @@ mod tests {
     fn too_few_racks_are_refused_only_when_they_are_demanded() {
         let random = Random::new(std::sync::Arc::new(Counting));
         let all = bookies(&[0, 1, 2, 3]);
-        assert_eq!(placed(&all, &by_tens, quorum(3, 3, 2), 2).ensemble(&random), None);
-        assert!(placed(&all, &by_tens, quorum(3, 3, 2), 1).ensemble(&random).is_some());
+        assert_eq!(placed(&all, &by_tens, quorum(3, 3, 2), 2).full(&random), None);
+        assert!(placed(&all, &by_tens, quorum(3, 3, 2), 1).full(&random).is_some());
         // A minimum above the write quorum requires one rack per copy.
         let all = bookies(&[0, 10, 20]);
-        assert!(placed(&all, &by_tens, quorum(2, 2, 2), 9).ensemble(&random).is_some());
+        assert!(placed(&all, &by_tens, quorum(2, 2, 2), 9).full(&random).is_some());
+    }
+
+    #[test]
+    fn a_vacancy_stands_for_a_rack_but_not_in_the_ack_quorum() {
+        let random = Random::new(std::sync::Arc::new(Counting));
+        let two_racks = bookies(&[0, 1, 10, 11]);
+        let placement = placed(&two_racks, &by_tens, quorum(3, 3, 2), 3);
+        assert_eq!(placement.full(&random), None);
+        let ensemble = placement.ensemble(2, &random).unwrap();
+        assert_ne!(by_tens(ensemble[0]), by_tens(ensemble[1]));
+        assert_eq!(ensemble[2], BookieId::vacancy(2));
+        assert_eq!(placement.replacements(&ensemble, &[2], &random), []);
+        let one_rack = bookies(&[0, 1, 2]);
+        assert_eq!(placed(&one_rack, &by_tens, quorum(3, 3, 2), 2).ensemble(2, &random), None);
     }
 
     #[test]

@@ -15,6 +15,7 @@ use crate::domain::{
 };
 use crate::ledger::ensemble::{Spread, choose_replacements};
 use crate::ledger::records::Records;
+use crate::ledger::repair::Reporter;
 use crate::ledger::{
     BookiePool, ClosedLedger, LEDGER_IDS, LedgerConfig, LedgerRecord, RecoveryError,
 };
@@ -38,6 +39,7 @@ pub(in crate::ledger) struct Recoverer {
     pub(in crate::ledger) bookies: Arc<dyn BookiePool>,
     pub(in crate::ledger) config: LedgerConfig,
     pub(in crate::ledger) random: Random,
+    pub(in crate::ledger) reporter: Arc<Reporter>,
 }
 
 /// Recovers a ledger. Retries after temporary errors.
@@ -108,7 +110,13 @@ impl Recoverer {
             self.bring_back_strays(&claimed.record).await?;
         }
         let end = self.find_end(&claimed.record).await?;
-        close(&self.records, claimed, &end).await
+        let closed = close(&self.records, claimed, &end).await;
+        // Also after an error, because the ledger may be closed all the same.
+        for (bookie, first) in end.gaps {
+            reached!("ledger recovery: a gap was reported");
+            self.reporter.report(ledger, bookie, first);
+        }
+        closed
     }
 
     async fn find_end(&self, record: &LedgerRecord) -> Result<RecoveredEnd, RecoveryError> {

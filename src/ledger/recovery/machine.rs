@@ -1,7 +1,9 @@
 //! The decisions of a recovery. A single good copy makes an entry part of the ledger. The ledger
 //! ends only where so many bookies explicitly lack an entry that the others cannot form an ack
-//! quorum. Everything else is undecidable, and the recovery fails without a decision.
+//! quorum. Everything else is undecidable, and the recovery fails without a decision. A vacant
+//! position never stores an entry, so it counts as fenced and as lacking every entry.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::write_back::WriteBack;
@@ -10,6 +12,7 @@ use crate::domain::{
 };
 use crate::ledger::ensemble::{Striping, every_write_set_covered};
 use crate::ledger::reader::good_run;
+use crate::ledger::writer::machine::RETAINED_ENTRIES_MAX;
 use crate::ledger::{Fragment, LedgerRecord, LedgerState, RecoveryError};
 use crate::{invariant, reached};
 
@@ -59,6 +62,8 @@ pub struct RecoveredEnd {
     /// The last fragment and those added by this recovery; they replace the last fragment of the
     /// record.
     pub tail: Vec<Fragment>,
+    /// The bookies that may lack entries, each with the lowest such entry.
+    pub gaps: BTreeMap<BookieId, EntryId>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -92,6 +97,8 @@ pub struct RecoveryMachine {
     add_timeout: Duration,
     phase: Phase,
     votes: Vec<Vote>,
+    /// The highest entry of each position when it was fenced; `None` without an answer.
+    last_entries: Vec<Option<EntryId>>,
     heard: EntryId,
     start: EntryId,
     /// The entry being decided.
@@ -119,6 +126,7 @@ impl RecoveryMachine {
             .ensemble
             .iter()
             .enumerate()
+            .filter(|(_, bookie)| !bookie.is_vacancy())
             .map(|(position, bookie)| RecoveryEffect::Fence { position, bookie: *bookie })
             .collect();
         Some(Self {
@@ -126,7 +134,8 @@ impl RecoveryMachine {
             read_batch: read_batch.max(1),
             add_timeout,
             phase: Phase::Fencing,
-            votes: vec![Vote::Silent; fragment.ensemble.len()],
+            votes: initial_votes(&fragment, &Vote::Fenced),
+            last_entries: vec![None; fragment.ensemble.len()],
             heard: EntryId::NONE,
             start: EntryId::NONE,
             next: EntryId::FIRST,
@@ -144,6 +153,9 @@ impl RecoveryMachine {
 
     /// Handles the answer to [`RecoveryEffect::Fence`].
     pub fn fence_answered(&mut self, position: usize, answer: Result<LastAddConfirmed, ReadError>) {
+        if let (Ok(answer), Some(last)) = (&answer, self.last_entries.get_mut(position)) {
+            *last = Some(answer.last_entry);
+        }
         if self.phase != Phase::Fencing || position >= self.votes.len() {
             return;
         }
@@ -282,7 +294,9 @@ impl RecoveryMachine {
 
     fn begin_round(&mut self, first: EntryId) {
         self.next = first;
-        self.votes.fill(Vote::Silent);
+        // The entry that is measured may be in an earlier fragment.
+        let fragment = self.record.fragment_of(first).unwrap_or(&self.fragment);
+        self.votes = initial_votes(fragment, &Vote::Absent);
         self.is_read_due = true;
     }
 
@@ -307,7 +321,9 @@ impl RecoveryMachine {
                 fence: self.phase == Phase::Reading,
             };
             let Some(bookie) = ensemble.get(position).copied() else { continue };
-            self.effects.push(RecoveryEffect::Read { position, bookie, request });
+            if !bookie.is_vacancy() {
+                self.effects.push(RecoveryEffect::Read { position, bookie, request });
+            }
         }
     }
 
@@ -410,11 +426,32 @@ impl RecoveryMachine {
             self.start
         );
         self.phase = Phase::Done;
+        let gaps = self.gaps();
         self.effects.push(RecoveryEffect::Close(RecoveredEnd {
             last_entry,
             length: self.length,
             tail: self.write_back.fragments().to_vec(),
+            gaps,
         }));
+    }
+
+    /// Returns the bookies that may lack entries: recovered ones, or confirmed ones that the writer
+    /// still retained. It has reported those that it dropped.
+    fn gaps(&mut self) -> BTreeMap<BookieId, EntryId> {
+        let mut gaps = self.write_back.gaps();
+        if self.record.quorum.write == self.record.quorum.ack {
+            return gaps;
+        }
+        let retained = EntryId(self.start.0 - RETAINED_ENTRIES_MAX as i64);
+        for (position, bookie) in self.fragment.ensemble.iter().enumerate() {
+            let first = self.last_entries[position].map_or(retained, EntryId::next);
+            let unknown = (first.max(self.fragment.first_entry).0..=self.start.0).map(EntryId);
+            let mut lacking = unknown.filter(|entry| self.striping.holds(position, *entry));
+            if let Some(first) = lacking.next().filter(|_| !bookie.is_vacancy()) {
+                gaps.insert(*bookie, first);
+            }
+        }
+        gaps
     }
 
     fn fail_undecidable(&mut self, entry: EntryId) {
@@ -430,4 +467,10 @@ impl RecoveryMachine {
         self.phase = Phase::Done;
         self.effects.push(RecoveryEffect::Fail(error));
     }
+}
+
+/// Returns the votes before any answer: `vacant` for a position without a bookie.
+fn initial_votes(fragment: &Fragment, vacant: &Vote) -> Vec<Vote> {
+    let vote = |bookie: &BookieId| if bookie.is_vacancy() { vacant.clone() } else { Vote::Silent };
+    fragment.ensemble.iter().map(vote).collect()
 }

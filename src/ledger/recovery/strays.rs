@@ -98,7 +98,8 @@ impl Recoverer {
         let striping = Striping::new(quorum);
         let (sender, mut answers) = mailbox(fragment.ensemble.len());
         let sink = Arc::new(AnswerSink(sender));
-        for (position, bookie) in fragment.ensemble.iter().enumerate() {
+        let bookies = || fragment.ensemble.iter().enumerate().filter(|(_, id)| !id.is_vacancy());
+        for (position, bookie) in bookies() {
             let held = entries.iter().filter(|entry| striping.holds(position, entry.entry));
             let entries = held.cloned().collect();
             let sink: Arc<dyn AddSink> = Arc::<AnswerSink>::clone(&sink);
@@ -109,7 +110,7 @@ impl Recoverer {
         let (mut stored, mut heard) = (0, 0);
         let clock = &self.runtime.clock;
         let until = clock.now() + self.config.add_timeout;
-        while stored < needed && heard < fragment.ensemble.len() {
+        while stored < needed && heard < bookies().count() {
             let taken = tokio::select! {
                 biased;
                 taken = answers.take_all() => taken.unwrap_or_default(),

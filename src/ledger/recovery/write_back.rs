@@ -2,11 +2,11 @@
 //! one, so the ledger is closed only when an ack quorum has every entry. Recovery waits a short
 //! time for more copies.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use crate::domain::{AddAnswer, BookieId, Entry, EntryId, Instant};
-use crate::ledger::ensemble::{Member, Striping};
+use crate::ledger::ensemble::{Member, Striping, vacancies};
 use crate::ledger::{Fragment, Quorum};
 use crate::{invariant, reached};
 
@@ -40,6 +40,8 @@ pub(super) struct WriteBack {
     held_bytes: usize,
     /// The last entry up to which all entries are on an ack quorum.
     secured: EntryId,
+    /// The lowest entry that was dropped although a bookie had not stored it.
+    dropped: BTreeMap<BookieId, EntryId>,
 }
 
 impl WriteBack {
@@ -53,6 +55,7 @@ impl WriteBack {
             first: start.next(),
             held_bytes: 0,
             secured: start,
+            dropped: BTreeMap::new(),
         }
     }
 
@@ -80,8 +83,37 @@ impl WriteBack {
         self.held_bytes += entry.payload.len();
         self.written.push_back(Written { acked: 0, entry, since: now, in_flight: 0 });
         for member in &mut self.members {
-            member.is_owed = true;
+            member.is_owed = !member.bookie.is_vacancy();
         }
+    }
+
+    /// Returns the mask of the positions in an entry's write set that have a bookie.
+    fn copies_of(&self, entry: EntryId) -> u64 {
+        self.striping.mask(entry) & !vacancies(&self.members)
+    }
+
+    fn drop_oldest(&mut self) {
+        let Some(oldest) = self.written.pop_front() else { return };
+        invariant!(
+            self.held_bytes >= oldest.entry.payload.len(),
+            "recovery: more bytes dropped than held"
+        );
+        self.held_bytes -= oldest.entry.payload.len();
+        let lacking = self.copies_of(self.first) & !oldest.acked;
+        for (position, member) in self.members.iter().enumerate() {
+            if lacking >> position & 1 == 1 {
+                self.dropped.entry(member.bookie).or_insert(self.first);
+            }
+        }
+        self.first = self.first.next();
+    }
+
+    /// Ends the write-back. Returns the bookies that lack recovered entries, each with the lowest.
+    pub(super) fn gaps(&mut self) -> BTreeMap<BookieId, EntryId> {
+        while !self.written.is_empty() {
+            self.drop_oldest();
+        }
+        std::mem::take(&mut self.dropped)
     }
 
     pub(super) fn has_room(&self) -> bool {
@@ -118,13 +150,13 @@ impl WriteBack {
 
     /// Returns whether every entry is on its whole write set.
     pub(super) fn is_everywhere(&self) -> bool {
-        self.written.iter().all(|w| w.acked == self.striping.mask(w.entry.entry))
+        self.written.iter().all(|w| w.acked == self.copies_of(w.entry.entry))
     }
 
     /// Returns whether a healthy bookie still lacks an entry, so that waiting may give more copies.
     pub(super) fn expects_more(&self) -> bool {
         self.written.iter().any(|written| {
-            let lacking = self.striping.mask(written.entry.entry) & !written.acked;
+            let lacking = self.copies_of(written.entry.entry) & !written.acked;
             self.members
                 .iter()
                 .enumerate()
@@ -136,18 +168,12 @@ impl WriteBack {
     /// ack quorum.
     pub(super) fn trim(&mut self) {
         while let Some(front) = self.written.front() {
-            let is_everywhere = front.acked == self.striping.mask(self.first);
+            let is_everywhere = front.acked == self.copies_of(self.first);
             let may_go = self.first <= self.secured && (is_everywhere || !self.has_room());
             if !may_go {
                 break;
             }
-            invariant!(
-                self.held_bytes >= front.entry.payload.len(),
-                "recovery: more bytes dropped than held"
-            );
-            self.held_bytes -= front.entry.payload.len();
-            self.written.pop_front();
-            self.first = self.first.next();
+            self.drop_oldest();
         }
     }
 
@@ -203,9 +229,10 @@ impl WriteBack {
         self.written.get(index).map(|written| written.since)
     }
 
-    /// Returns the positions whose bookies are failing.
+    /// Returns the positions that are vacant or whose bookies are failing.
     pub(super) fn failing(&self) -> Vec<usize> {
-        (0..self.members.len()).filter(|p| self.members[*p].failure.is_some()).collect()
+        let is_failing = |member: &Member| member.failure.is_some() || member.bookie.is_vacancy();
+        (0..self.members.len()).filter(|p| is_failing(&self.members[*p])).collect()
     }
 
     /// Returns whether so many bookies failed permanently that an entry cannot reach an ack quorum.
@@ -215,7 +242,8 @@ impl WriteBack {
             let lost = self.members.iter().enumerate().filter(|(position, member)| {
                 self.striping.holds(*position, written.entry.entry)
                     && written.acked >> position & 1 == 0
-                    && member.failure.as_ref().is_some_and(|failure| failure.is_firm())
+                    && (member.bookie.is_vacancy()
+                        || member.failure.as_ref().is_some_and(|failure| failure.is_firm()))
             });
             written.entry.entry > self.secured && lost.count() > tolerated as usize
         })
@@ -228,10 +256,9 @@ impl WriteBack {
         }
         reached!("ledger recovery: a bookie replaced locally");
         let start = self.secured.next();
-        while self.first < start && self.written.pop_front().is_some() {
-            self.first = self.first.next();
+        while self.first < start && !self.written.is_empty() {
+            self.drop_oldest();
         }
-        self.held_bytes = self.written.iter().map(|w| w.entry.payload.len()).sum();
         for (position, bookie) in replacements {
             invariant!(
                 self.members.iter().all(|member| member.bookie != *bookie),

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use super::copy::Copier;
 use super::lock::LedgerLock;
-use super::plan::plan;
+use super::plan::{has_spare, plan};
 use super::{
     BookieStatus, BookieStatuses, CopyFailure, CopyMachine, CopyOrder, Pacer, RepairAction,
     RepairConfig, RepairMarker, RepairStats, RepairTask,
@@ -87,6 +87,13 @@ impl Environment {
         self.statuses.status(bookie)
     }
 
+    /// Returns the bookies that may receive copies.
+    pub(super) fn takers(&self, drains: &BTreeSet<BookieId>) -> Vec<BookieId> {
+        let mut takers = self.bookies.writable();
+        takers.retain(|bookie| self.bookies.is_reachable(*bookie) && !drains.contains(bookie));
+        takers
+    }
+
     /// Returns the highest entry of an open ledger that is known to be confirmed. A closed ledger
     /// does not need it.
     pub(super) async fn confirmed(&self, record: &LedgerRecord) -> EntryId {
@@ -154,11 +161,10 @@ impl Attempt<'_> {
     /// Recovers a ledger whose last fragment is open, after the grace period. This fences the
     /// writer and finds the end while enough of the bookies are alive; then the fragment can be
     /// moved. Returns the reason if the ledger is not closed. Without a spare bookie the ledger is
-    /// left alone: nothing could be copied, and the writer could not create another ledger.
+    /// left alone, because nothing could be copied.
     async fn settle_tail(&mut self, record: &LedgerRecord) -> Option<String> {
         let ledger = record.ledger;
         if record.state == LedgerState::Open && !self.has_spare(record) {
-            reached!("repair: an open tail without a spare is left alone");
             self.memory.tails.remove(&ledger);
             return Some("its last fragment is open and there is no spare bookie".to_owned());
         }
@@ -215,10 +221,7 @@ impl Attempt<'_> {
             Some((_, target)) if !ensemble.contains(&target) => (target, true),
             _ => match self.choose_target(found.record.quorum, ensemble, task.position) {
                 Some(target) => (target, false),
-                None => {
-                    reached!("repair: no spare bookie for a copy");
-                    return Ok(Step::Failed("no spare bookie takes the copies".to_owned()));
-                }
+                None => return Ok(Step::Failed("no spare bookie takes the copies".to_owned())),
             },
         };
         match self.copy(task, target, probes, &found.record).await {
@@ -235,20 +238,18 @@ impl Attempt<'_> {
         }
     }
 
-    /// Returns the bookies that may receive copies.
+    /// Returns the bookies that may receive copies and have not refused them in this attempt.
     fn takers(&self) -> Vec<BookieId> {
-        let is_willing =
-            |bookie: &BookieId| !self.refused.contains(bookie) && !self.drains.contains(bookie);
-        self.environment.bookies.writable().into_iter().filter(is_willing).collect()
+        let mut takers = self.environment.takers(self.drains);
+        takers.retain(|bookie| !self.refused.contains(bookie));
+        takers
     }
 
-    /// Returns whether the last fragment can be moved and another ledger of this size can be
-    /// created.
+    /// Returns whether the last fragment can be moved and its writer can create another ledger.
     fn has_spare(&self, record: &LedgerRecord) -> bool {
         let takers = self.takers();
-        let ensemble = record.fragments.last().map_or(&[][..], |last| &last.ensemble[..]);
-        takers.len() >= record.quorum.ensemble as usize
-            && takers.iter().any(|bookie| !ensemble.contains(bookie))
+        takers.len() >= record.quorum.ack as usize
+            && record.fragments.last().is_some_and(|last| has_spare(last, &takers))
     }
 
     fn choose_target(
@@ -281,12 +282,16 @@ impl Attempt<'_> {
             .copied()
             .filter(|bookie| environment.statuses.status(*bookie) != BookieStatus::Missing)
             .collect();
+        let first = match task.action {
+            RepairAction::Refill => self.marker.first_entry.unwrap_or(EntryId::FIRST),
+            RepairAction::Replace => EntryId::FIRST,
+        };
         let order = CopyOrder {
             record: record.clone(),
             ensemble,
             position: task.position,
             target,
-            first: task.fragment,
+            first: first.max(task.fragment),
             last: task.last,
             probes,
             preferred,

@@ -1,11 +1,11 @@
 //! Markers of ledgers that need repair, with the flaws found. The auditor writes them, and so do
-//! bookies that find damaged entries. A replicator removes a marker when nothing is left to repair,
-//! unless the marker was written again since the repair began.
+//! bookies that find damaged entries, and writers and recoveries that leave out a copy. A replicator
+//! removes a marker when nothing is left to repair, unless it was written again since the repair began.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::domain::{BookieId, LedgerId};
+use crate::domain::{BookieId, EntryId, LedgerId};
 use crate::metadata::{Expect, Metadata, MetadataError, Pages, Revision};
 use crate::reached;
 
@@ -24,6 +24,8 @@ pub enum FlawKind {
     Absent,
     /// The bookie's copy of an entry is damaged.
     Corrupt,
+    /// The position has no bookie, because too few were available when the ledger was created.
+    Vacant,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -40,6 +42,9 @@ pub struct RepairMarker {
     pub ledger: LedgerId,
     /// Distinct flaws, sorted.
     pub flaws: Vec<Flaw>,
+    /// The lowest entry whose copy may be absent or corrupt; `None` without such a flaw.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_entry: Option<EntryId>,
 }
 
 /// A marker and the version that its removal must name.
@@ -57,15 +62,22 @@ impl RepairMarker {
         format!("{}{:020}", Self::PREFIX, ledger.0)
     }
 
+    const fn new(ledger: LedgerId) -> Self {
+        Self { format: 1, ledger, flaws: Vec::new(), first_entry: None }
+    }
+
     /// Adds flaws. Returns whether the marker must be written: if a flaw is new, or if an absent or
     /// damaged copy was found, because a repair in progress may have checked that copy before. Lost
     /// and draining bookies are computed at every scan and need no second write.
-    fn add(&mut self, flaws: &[Flaw]) -> bool {
+    fn add(&mut self, flaws: &[Flaw], first: EntryId) -> bool {
         let before = self.flaws.len();
         self.flaws.extend_from_slice(flaws);
         self.flaws.sort_unstable();
         self.flaws.dedup();
         let was_seen = |flaw: &Flaw| matches!(flaw.kind, FlawKind::Absent | FlawKind::Corrupt);
+        if flaws.iter().any(was_seen) {
+            self.first_entry = Some(self.first_entry.map_or(first, |known| known.min(first)));
+        }
         self.flaws.len() > before || flaws.iter().any(was_seen)
     }
 }
@@ -82,13 +94,22 @@ impl Markers {
 
     /// Adds flaws to a ledger's marker.
     pub async fn note(&self, ledger: LedgerId, flaws: &[Flaw]) -> Result<(), MetadataError> {
+        self.note_from(ledger, flaws, EntryId::FIRST).await
+    }
+
+    /// Adds flaws that concern no entry before `first`.
+    pub(super) async fn note_from(
+        &self,
+        ledger: LedgerId,
+        flaws: &[Flaw],
+        first: EntryId,
+    ) -> Result<(), MetadataError> {
         let key = RepairMarker::key(ledger);
         for _ in 0..ATTEMPTS_MAX {
             let found = self.load(ledger).await?;
             let expect = found.as_ref().map_or(Expect::Absent, |f| Expect::Version(f.version));
-            let mut marker =
-                found.map_or(RepairMarker { format: 1, ledger, flaws: Vec::new() }, |f| f.marker);
-            if !marker.add(flaws) {
+            let mut marker = found.map_or(RepairMarker::new(ledger), |f| f.marker);
+            if !marker.add(flaws, first) {
                 return Ok(());
             }
             let value = serde_json::to_vec(&marker)
@@ -121,11 +142,7 @@ impl Markers {
         let key = RepairMarker::key(ledger);
         let Some(found) = self.metadata.get(&key).await? else { return Ok(None) };
         // A malformed marker still means that something is wrong. It will be written again.
-        let marker = decode(&key, &found.value).unwrap_or(RepairMarker {
-            format: 1,
-            ledger,
-            flaws: Vec::new(),
-        });
+        let marker = decode(&key, &found.value).unwrap_or(RepairMarker::new(ledger));
         Ok(Some(VersionedMarker { marker, version: found.version }))
     }
 

@@ -1,7 +1,7 @@
 //! Automatic re-replication. An elected auditor finds ledgers with missing, leaving or damaged
-//! copies and marks them; a replicator on every bookie's node repairs marked ledgers. Repair never
-//! decides which entries are committed: it copies confirmed entries and changes only the bookies
-//! that hold them.
+//! copies and marks them, as do writers and recoveries that leave out a copy; a replicator on every
+//! bookie's node repairs marked ledgers. Repair never decides which entries are committed: it copies
+//! confirmed entries and changes only the bookies that hold them.
 
 mod auditor;
 mod config;
@@ -12,6 +12,7 @@ mod lock;
 mod marker;
 mod plan;
 mod replicator;
+mod reporter;
 mod service;
 mod session;
 mod stats;
@@ -23,5 +24,6 @@ pub use drain::{DrainRecord, DrainState, Drains, names_bookie};
 pub use lock::RepairProgress;
 pub use marker::{Flaw, FlawKind, Markers, RepairMarker};
 pub use plan::{BookieStatus, BookieStatuses, RepairAction, RepairPlan, RepairTask, plan};
+pub(super) use reporter::Reporter;
 pub use service::{RepairParts, RepairService};
 pub use stats::RepairStats;

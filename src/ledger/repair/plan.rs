@@ -23,8 +23,8 @@ pub trait BookieStatuses: Send + Sync {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RepairAction {
-    /// The bookie is lost or draining: copies all entries to another one, then gives it the
-    /// position.
+    /// The bookie is lost or draining, or the position is vacant: copies all entries to another
+    /// bookie, then gives it the position.
     Replace,
     /// The bookie stays: writes its missing or damaged copies again.
     Refill,
@@ -46,8 +46,8 @@ pub struct RepairTask {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RepairPlan {
     pub tasks: Vec<RepairTask>,
-    /// True if the last fragment can still grow and names a lost or draining bookie. The ledger
-    /// must be recovered first.
+    /// True if the last fragment can still grow and has a vacancy, or a lost or draining bookie.
+    /// Its writer must replace that, or the ledger must be recovered first.
     pub has_open_tail: bool,
     /// True if a bookie with missing or damaged copies is not registered now.
     pub is_waiting: bool,
@@ -101,10 +101,10 @@ pub fn plan(
     for Extent { fragment, last, can_grow } in extents(record, confirmed) {
         for (position, bookie) in fragment.ensemble.iter().copied().enumerate() {
             let seen = flaws.iter().filter(|flaw| flaw.bookie == bookie);
-            let (mut leaves, mut lacks) = (false, false);
+            let (mut leaves, mut lacks) = (bookie.is_vacancy(), false);
             for flaw in seen {
                 match flaw.kind {
-                    FlawKind::Lost | FlawKind::Draining => leaves = true,
+                    FlawKind::Lost | FlawKind::Draining | FlawKind::Vacant => leaves = true,
                     FlawKind::Absent | FlawKind::Corrupt => lacks = true,
                 }
             }
@@ -132,6 +132,29 @@ pub fn plan(
         }
     }
     plan
+}
+
+/// Returns whether one of the bookies that take copies is not in the fragment's ensemble.
+pub(super) fn has_spare(fragment: &Fragment, takers: &[BookieId]) -> bool {
+    takers.iter().any(|bookie| !fragment.ensemble.contains(bookie))
+}
+
+/// Returns whether a ledger needs repair, but nothing can be done until a bookie returns or joins.
+pub(super) fn awaits_bookie(
+    record: &LedgerRecord,
+    flaws: &[Flaw],
+    status: impl Fn(BookieId) -> BookieStatus,
+    takers: &[BookieId],
+) -> bool {
+    // Assumes that an open fragment has entries, so that no bookie has to be asked.
+    let plan = plan(record, flaws, status, EntryId(i64::MAX));
+    let can_move = |fragment: Option<&Fragment>| fragment.is_some_and(|f| has_spare(f, takers));
+    let can_run = |task: &RepairTask| {
+        task.action == RepairAction::Refill || can_move(record.fragment_of(task.fragment))
+    };
+    let can_close = plan.has_open_tail
+        && (record.state == LedgerState::InRecovery || can_move(record.fragments.last()));
+    !plan.is_clean() && !can_close && !plan.tasks.iter().any(can_run)
 }
 
 #[cfg(test)]
@@ -187,6 +210,21 @@ mod tests {
         // The bookie is no longer in the record, or it is registered again.
         assert!(plan(&closed, &[lost(9)], missing(9), EntryId::NONE).is_clean());
         assert!(plan(&closed, &[lost(3)], missing(9), EntryId::NONE).is_clean());
+    }
+
+    #[test]
+    fn a_vacancy_waits_for_a_spare_and_needs_no_flaw() {
+        let mut closed = record(LedgerState::Closed { last_entry: EntryId(11), length: 1 });
+        let vacancy = BookieId::vacancy(2);
+        closed.fragments[0].ensemble[2] = vacancy;
+        let made = plan(&closed, &[], missing(vacancy.0), EntryId::NONE);
+        let tasks: Vec<_> = made.tasks.iter().map(|task| (task.bookie, task.action)).collect();
+        assert_eq!(tasks, [(vacancy, RepairAction::Replace)]);
+        let awaits = |takers: &[u64]| {
+            let takers: Vec<BookieId> = takers.iter().copied().map(BookieId).collect();
+            awaits_bookie(&closed, &[], missing(vacancy.0), &takers)
+        };
+        assert!(awaits(&[1, 2]) && !awaits(&[1, 2, 3]));
     }
 
     #[test]

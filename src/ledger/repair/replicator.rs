@@ -6,8 +6,9 @@ use super::drain::Drains;
 use super::ledger_repair::{Attempt, Environment, Memory, Repaired};
 use super::lock::LedgerLock;
 use super::marker::{Markers, RepairMarker};
+use super::plan::awaits_bookie;
 use super::session::under_session;
-use crate::domain::{Instant, LedgerId};
+use crate::domain::{BookieId, Instant, LedgerId};
 use crate::metadata::{MetadataError, SessionId};
 use crate::reached;
 
@@ -27,6 +28,10 @@ pub(super) struct Replicator<'a> {
     memory: Memory,
     /// Bounded by the number of markers.
     backoffs: BTreeMap<LedgerId, Backoff>,
+    /// The registered bookies and those that take copies, at the last round.
+    bookies: (Vec<BookieId>, Vec<BookieId>),
+    /// True from this node's first attempt until no ledger is marked.
+    is_repairing: bool,
 }
 
 impl<'a> Replicator<'a> {
@@ -37,6 +42,8 @@ impl<'a> Replicator<'a> {
             drains: Drains::new(environment.metadata.clone()),
             memory: Memory::default(),
             backoffs: BTreeMap::new(),
+            bookies: Default::default(),
+            is_repairing: false,
         }
     }
 
@@ -53,7 +60,8 @@ impl<'a> Replicator<'a> {
                     continue;
                 }
             };
-            environment.stats.set_under_replicated(markers.len());
+            self.count(markers.len());
+            self.retry_if_bookies_changed();
             let marked: BTreeSet<LedgerId> = markers.iter().map(|marker| marker.ledger).collect();
             self.backoffs.retain(|ledger, _| marked.contains(ledger));
             self.memory.tails.retain(|ledger, _| marked.contains(ledger));
@@ -78,13 +86,55 @@ impl<'a> Replicator<'a> {
         }
     }
 
+    /// Publishes the number of marked ledgers, and logs when the first appears and the last is gone.
+    fn count(&mut self, ledgers: usize) {
+        let stats = &self.environment.stats;
+        match (stats.under_replicated(), ledgers) {
+            (0, 1..) => tracing::warn!(ledgers, "ledgers are under-replicated"),
+            (1.., 0) => tracing::info!("repair finished: no ledger is under-replicated"),
+            _ => {}
+        }
+        self.is_repairing &= ledgers > 0;
+        stats.set_under_replicated(ledgers);
+    }
+
+    /// Makes all ledgers due when a bookie has returned, joined or begun to take writes.
+    fn retry_if_bookies_changed(&mut self) {
+        let environment = self.environment;
+        let mut registered = environment.bookies.registered();
+        registered.retain(|bookie| environment.bookies.is_reachable(*bookie));
+        let bookies = (registered, environment.takers(&BTreeSet::new()));
+        if bookies != self.bookies {
+            self.bookies = bookies;
+            self.backoffs.clear();
+        }
+    }
+
     async fn pass(&mut self, session: SessionId, due: Vec<RepairMarker>) {
+        let ledgers = due.len();
         for marker in due {
+            // Checked without the lock: during a long absence this is all that a round does.
+            if self.awaits_bookie(&marker).await {
+                reached!("repair: a ledger waits for a bookie");
+                self.postpone(marker.ledger);
+                continue;
+            }
+            if !std::mem::replace(&mut self.is_repairing, true) {
+                tracing::info!(ledgers, "repair begun");
+            }
             if let Err(error) = self.try_one(session, marker.ledger).await {
                 tracing::info!(ledger = %marker.ledger, %error, "cannot repair a ledger now");
                 self.failed(marker.ledger);
             }
         }
+    }
+
+    async fn awaits_bookie(&self, marker: &RepairMarker) -> bool {
+        let environment = self.environment;
+        let Ok(Some(found)) = environment.records.load(marker.ledger).await else { return false };
+        let status = |bookie| environment.statuses.status(bookie);
+        let takers = environment.takers(&BTreeSet::new());
+        awaits_bookie(&found.record, &marker.flaws, status, &takers)
     }
 
     async fn try_one(&mut self, session: SessionId, ledger: LedgerId) -> Result<(), MetadataError> {
@@ -142,12 +192,16 @@ impl<'a> Replicator<'a> {
     }
 
     fn failed(&mut self, ledger: LedgerId) {
-        reached!("repair: a ledger is left for later");
         self.environment.stats.failed();
+        self.postpone(ledger);
+    }
+
+    fn postpone(&mut self, ledger: LedgerId) {
+        reached!("repair: a ledger is left for later");
         let interval = self.environment.config.replicator_interval;
         let now = self.environment.runtime.clock.now();
         let backoff = self.backoffs.entry(ledger).or_insert(Backoff { due: now, failures: 0 });
         backoff.due = now + interval * 2_u32.pow(backoff.failures.min(DOUBLINGS_MAX));
-        backoff.failures += 1;
+        backoff.failures = backoff.failures.saturating_add(1);
     }
 }

@@ -259,6 +259,11 @@ impl FakeBookies {
 
 impl BookiePool for FakeBookies {
     fn bookie(&self, id: BookieId) -> Arc<dyn BookieClient> {
+        if id.is_vacancy() {
+            let nobody = Self::new(1);
+            nobody.get(BookieId(1)).set_mode(Mode::Down);
+            return nobody.bookie(BookieId(1));
+        }
         Arc::<FakeBookie>::clone(&self.0[id.0 as usize - 1])
     }
 

@@ -19,9 +19,10 @@ use super::handle::LedgerWriter;
 use super::machine::{ChangeOutcome, WriterEffect, WriterMachine, WriterSettings};
 use super::observer::{Confirmation, WriterObserver};
 use super::timers::Timers;
-use crate::domain::{AddAnswer, AddBatch, AddSink, BookieId, EntryId, Instant, LedgerId};
+use crate::domain::{AddAnswer, AddBatch, AddError, AddSink, BookieId, EntryId, Instant, LedgerId};
 use crate::ledger::ensemble::{Listed, Spread, choose_replacements};
 use crate::ledger::records::Records;
+use crate::ledger::repair::Reporter;
 use crate::ledger::{
     AppendRefused, BookiePool, LedgerConfig, LedgerRecord, WriterEnd, WriterEvents,
 };
@@ -42,16 +43,23 @@ pub(super) enum Input {
     Abandon,
 }
 
+/// The parts of a ledger client that its writers share.
+pub(in crate::ledger) struct Services<'a> {
+    pub(in crate::ledger) runtime: &'a Runtime,
+    pub(in crate::ledger) records: &'a Records,
+    pub(in crate::ledger) bookies: &'a Arc<dyn BookiePool>,
+    pub(in crate::ledger) config: &'a LedgerConfig,
+    pub(in crate::ledger) timers: &'a Arc<Timers>,
+    pub(in crate::ledger) reporter: &'a Arc<Reporter>,
+}
+
 /// Starts the writer of a new ledger.
 pub(in crate::ledger) fn start(
-    runtime: &Runtime,
-    records: &Records,
-    bookies: &Arc<dyn BookiePool>,
-    config: &LedgerConfig,
-    timers: &Arc<Timers>,
+    services: &Services<'_>,
     record: &LedgerRecord,
     events: Arc<dyn WriterEvents>,
 ) -> LedgerWriter {
+    let Services { runtime, records, bookies, config, timers, reporter } = *services;
     let ensemble = record.fragments.last().map(|last| last.ensemble.clone()).unwrap_or_default();
     let settings = WriterSettings {
         ledger: record.ledger,
@@ -77,7 +85,7 @@ pub(in crate::ledger) fn start(
     let (ledger, purpose) = (record.ledger, &record.purpose);
     tracing::debug!(%ledger, %purpose, ensemble = %Listed(&ensemble), "a writer opened the ledger");
     LedgerWriter {
-        turns: Turns::new(record.ledger, driver),
+        turns: Turns::new(record.ledger, driver, Arc::clone(reporter)),
         records: records.clone(),
         clock: runtime.clock.clone(),
         config: config.clone(),
@@ -96,19 +104,25 @@ struct State {
 pub(super) struct Turns {
     pub(super) ledger: LedgerId,
     this: Weak<Self>,
+    reporter: Arc<Reporter>,
     /// Held briefly, never during a turn.
     state: Mutex<State>,
 }
 
 impl Turns {
-    fn new(ledger: LedgerId, driver: Driver) -> Arc<Self> {
+    fn new(ledger: LedgerId, driver: Driver, reporter: Arc<Reporter>) -> Arc<Self> {
         let state = State {
             window: Window::new(),
             inputs: VecDeque::new(),
             driver: Some(Box::new(driver)),
             ended: false,
         };
-        Arc::new_cyclic(|this| Self { ledger, this: this.clone(), state: Mutex::new(state) })
+        Arc::new_cyclic(|this| Self {
+            ledger,
+            this: this.clone(),
+            reporter,
+            state: Mutex::new(state),
+        })
     }
 
     /// Reads or changes the window.
@@ -184,6 +198,13 @@ impl Turns {
 
 impl AddSink for Turns {
     fn answered(&self, answer: AddAnswer) {
+        // A copy beyond the ack quorum may fail after the writer's end, when nobody sends it again.
+        if answer.result.as_ref().is_err_and(|error| *error != AddError::Deleted)
+            && let Some(first) = answer.entries.first()
+            && self.window(|window| window.ended && *first <= window.confirmed)
+        {
+            self.reporter.report(self.ledger, answer.bookie, *first);
+        }
         self.add(Input::Answer(answer));
     }
 }
@@ -304,6 +325,9 @@ impl Driver {
             }
             WriterEffect::ChangeEnsemble { start, replacements } => {
                 self.change(start, replacements, turns);
+            }
+            WriterEffect::ReportGap { bookie, first } => {
+                turns.reporter.report(self.ledger, bookie, first);
             }
             WriterEffect::Ended(reason) => self.end(reason, turns),
         }

@@ -14,7 +14,7 @@ pub mod machine;
 mod observer;
 mod timers;
 
-pub(super) use driver::start;
+pub(super) use driver::{Services, start};
 pub use events::WriterEvents;
 pub use fence_check::FenceCheck;
 pub use handle::LedgerWriter;

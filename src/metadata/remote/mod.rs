@@ -29,7 +29,7 @@ use crate::reached;
 use crate::rpc::generated::metadata as wire;
 use crate::rpc::generated::metadata::metadata_client::MetadataClient as Generated;
 use crate::rpc::{Channel, ChannelConfig, MESSAGE_BYTES_MAX};
-use crate::runtime::{Mutex, MutexGuard, Runtime};
+use crate::runtime::{Mutex, MutexGuard, Runtime, Watched};
 
 /// The maximum number of leaders learned from answers, beside the configured nodes.
 const LEARNED_MAX: usize = 16;
@@ -70,6 +70,8 @@ struct Inner {
     channels: Mutex<Vec<Channel>>,
     channels_max: usize,
     preferred: AtomicUsize,
+    /// The number of calls of [`RemoteMetadata::redirect`], and the address of the last.
+    redirects: Watched<(u64, String)>,
     numbers: Mutex<Option<ChangeNumbers>>,
 }
 
@@ -93,7 +95,19 @@ impl RemoteMetadata {
         let channels = Mutex::new(channels);
         let preferred = AtomicUsize::new(0);
         let numbers = Mutex::new(None);
-        Self(Arc::new(Inner { runtime, config, channels, channels_max, preferred, numbers }))
+        let redirects = Watched::default();
+        let inner =
+            Inner { runtime, config, channels, channels_max, preferred, redirects, numbers };
+        Self(Arc::new(inner))
+    }
+
+    /// Sends calls to a newly elected leader, also those that wait for another node. A frozen or
+    /// cut-off leader would hold them until they time out, which takes as long as a session lasts.
+    pub fn redirect(&self, leader: &str) {
+        let inner = &self.0;
+        let position = inner.position_of(leader, inner.preferred.load(Ordering::Relaxed));
+        inner.preferred.store(position, Ordering::Relaxed);
+        inner.redirects.update(|last| *last = (last.0 + 1, leader.to_owned()));
     }
 
     /// Makes a call that may be repeated without further effect.
@@ -202,16 +216,32 @@ impl RemoteMetadata {
 
     async fn attempt<T: Answer>(&self, call: &impl Fn(Channel) -> Attempt<T>) -> Result<T, Failed> {
         let inner = &self.0;
+        let redirects = inner.redirects.read(|(count, _)| *count);
         let position = inner.preferred.load(Ordering::Relaxed);
         let Some(channel) = inner.channel_at(position) else {
             return Err(Failed::NotSent("no metadata node is configured".to_owned()));
         };
-        let result = match channel.ready().await {
-            Ok(()) => {
-                let answer = call(channel.clone());
-                channel.bounded(inner.config.call_timeout, answer).await.map_err(Failed::Sent)
+        let is_elsewhere = |(count, leader): &mut (u64, String)| {
+            (*count != redirects && leader != channel.address()).then_some(())
+        };
+        let mut is_sent = false;
+        let asking = async {
+            channel.ready().await.map_err(|error| Failed::NotSent(error.to_string()))?;
+            is_sent = true;
+            let answer = call(channel.clone());
+            channel.bounded(inner.config.call_timeout, answer).await.map_err(Failed::Sent)
+        };
+        let result = tokio::select! {
+            biased;
+            result = asking => result,
+            () = inner.redirects.wait_until(is_elsewhere) => {
+                reached!("metadata: a call was redirected to a new leader");
+                let reason = format!("{} no longer leads", channel.address());
+                return Err(match is_sent {
+                    true => Failed::Sent(Status::aborted(reason)),
+                    false => Failed::NotSent(reason),
+                });
             }
-            Err(error) => Err(Failed::NotSent(error.to_string())),
         };
         let next = match &result {
             Ok(answer) => match answer.not_leader() {

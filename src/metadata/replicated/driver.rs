@@ -531,6 +531,10 @@ impl Driver {
             is_news = true;
         }
         if is_news {
+            if let Some(address) = status.leader.and_then(|id| status.membership.addresses.get(&id))
+            {
+                self.shared.leader.set(address.clone());
+            }
             tracing::info!(
                 id = self.config.id.0, role = ?status.role, term = status.term, leader = ?status.leader,
                 membership = ?status.membership, commit = status.commit, last = status.last,

@@ -115,6 +115,17 @@ impl ReplicatedMetadata {
         self.shared.status().clone()
     }
 
+    /// Waits until this member knows a leader at another address than `known`, and returns that.
+    /// Returns `None` once the member has ended.
+    pub async fn next_leader(&self, known: &str) -> Option<String> {
+        let is_other = |leader: &mut String| (leader != known).then(|| leader.clone());
+        tokio::select! {
+            biased;
+            _ = self.shared.wait_until_ended() => None,
+            leader = self.shared.leader.wait_until(is_other) => Some(leader),
+        }
+    }
+
     /// Completes with the reason when the disk failed and the member no longer takes part;
     /// otherwise never.
     pub async fn poisoned(&self) -> String {

@@ -43,6 +43,8 @@ pub(super) struct Ended {
 pub(super) struct Shared {
     visible: Mutex<Visible>,
     status: Mutex<MemberStatus>,
+    /// The address of the last known leader; empty before the first.
+    pub(super) leader: Watched<String>,
     ended: Watched<Option<Ended>>,
 }
 
@@ -55,6 +57,7 @@ impl Shared {
                 is_current: false,
             }),
             status: Mutex::new(status),
+            leader: Watched::default(),
             ended: Watched::new(None),
         }
     }

@@ -1,9 +1,11 @@
-//! All bookies of the cluster, as listed in metadata.
+//! All bookies of the cluster, as listed in metadata, and whether this node reaches them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
+use futures_util::future::{join, join_all};
 
 use super::registration::{BOOKIES_PREFIX, BookieRecord};
 use crate::domain::{
@@ -14,6 +16,13 @@ use crate::ledger::repair::{BookieStatus, BookieStatuses};
 use crate::ledger::{BookieClient, BookiePool, RemoteBookie, RemoteBookieConfig};
 use crate::metadata::{Followed, Follower, Metadata, WatchEvent};
 use crate::runtime::{Runtime, ShutdownSignal, Watched};
+
+/// Pause between two probes of all bookies.
+const PROBE_PAUSE: Duration = Duration::from_secs(2);
+/// The same while a bookie is unreachable, so that its return is noticed soon.
+const PROBE_PAUSE_FAILING: Duration = Duration::from_millis(500);
+/// Time after which a probe has failed.
+const PROBE_LIMIT: Duration = Duration::from_secs(2);
 
 /// The list of bookies, kept up to date by a watch. While metadata is unreachable the last known
 /// list stays valid.
@@ -27,6 +36,8 @@ pub struct RegisteredBookies {
 struct Known {
     record: BookieRecord,
     client: Arc<dyn BookieClient>,
+    /// False if the last probe failed.
+    is_reachable: bool,
 }
 
 impl RegisteredBookies {
@@ -46,15 +57,56 @@ impl RegisteredBookies {
             tokio::select! {
                 biased;
                 () = stop.triggered() => {}
-                () = watcher.watch(metadata) => {}
+                _ = join(watcher.watch(metadata), watcher.keep_probing()) => {}
             }
         });
         bookies
     }
 
-    /// Completes once at least `count` bookies accept writes.
-    pub async fn wait_for_writable(&self, count: usize) {
-        self.known.wait_until(|known| (writable(known).len() >= count).then_some(())).await;
+    /// Completes once at least `count` bookies are registered.
+    pub async fn wait_for(&self, count: usize) {
+        self.known.wait_until(|known| (known.len() >= count).then_some(())).await;
+    }
+
+    /// Sends a request to every registered bookie on another node. Returns the addresses of those that
+    /// did not answer.
+    pub async fn probe(&self) -> Vec<String> {
+        let is_remote = |id: &BookieId| self.local.as_ref().is_none_or(|(local, _)| local != id);
+        let probes = self.registered().into_iter().filter(is_remote).map(|id| self.probe_one(id));
+        join_all(probes).await.into_iter().flatten().collect()
+    }
+
+    /// Returns the address of the bookie if it did not answer.
+    async fn probe_one(&self, bookie: BookieId) -> Option<String> {
+        let client = self.bookie(bookie);
+        // Any answer will do, so the ledger need not exist.
+        let asking = client.last_add_confirmed(LedgerId(0), CreatorToken(0), false);
+        let error = match self.runtime.clock.timeout(PROBE_LIMIT, asking).await {
+            Ok(Err(ReadError::Unreachable(reason))) => Some(reason),
+            Ok(_) => None,
+            Err(elapsed) => Some(elapsed.to_string()),
+        };
+        self.known.update(|known| {
+            // The answer says nothing about a bookie that has registered again meanwhile.
+            let known = known.get_mut(&bookie).filter(|one| Arc::ptr_eq(&one.client, &client))?;
+            let address = &known.record.address;
+            match (std::mem::replace(&mut known.is_reachable, error.is_none()), &error) {
+                (true, Some(error)) => {
+                    tracing::warn!(%bookie, address, error, "bookie unreachable")
+                }
+                (false, None) => tracing::info!(%bookie, address, "bookie reachable again"),
+                _ => {}
+            }
+            error.map(|_| address.clone())
+        })
+    }
+
+    async fn keep_probing(&self) {
+        loop {
+            let is_failing = !self.probe().await.is_empty();
+            let pause = if is_failing { PROBE_PAUSE_FAILING } else { PROBE_PAUSE };
+            self.runtime.clock.sleep(pause).await;
+        }
     }
 
     async fn watch(&self, metadata: Metadata) {
@@ -65,7 +117,9 @@ impl RegisteredBookies {
                     events.into_iter().for_each(|event| self.take(known, event));
                 }),
                 Followed::Present(keys) => self.known.update(|known| {
-                    known.retain(|id, _| keys.contains(&BookieRecord::key(*id)));
+                    let is_gone = |id: &BookieId| !keys.contains(&BookieRecord::key(*id));
+                    let gone: Vec<BookieId> = known.keys().copied().filter(is_gone).collect();
+                    gone.into_iter().for_each(|id| remove(known, id));
                 }),
             }
         }
@@ -82,15 +136,13 @@ impl RegisteredBookies {
                 .inspect_err(|error| tracing::warn!(key, %error, "a bookie's registration cannot be decoded"))
                 .ok()
         });
-        let Some(record) = record else {
-            known.remove(&id);
-            return;
-        };
+        let Some(record) = record else { return remove(known, id) };
         match known.get_mut(&id) {
             Some(known) if known.record.address == record.address => known.record = record,
             _ => {
                 let client = self.connect(id, &record.address);
-                known.insert(id, Known { record, client });
+                tracing::info!(bookie = %id, address = record.address, "bookie registered");
+                known.insert(id, Known { record, client, is_reachable: true });
             }
         }
     }
@@ -129,10 +181,24 @@ impl BookiePool for RegisteredBookies {
         self.known.read(writable)
     }
 
+    fn registered(&self) -> Vec<BookieId> {
+        self.known.read(|known| known.keys().copied().collect())
+    }
+
+    fn is_reachable(&self, id: BookieId) -> bool {
+        self.known.read(|known| known.get(&id).is_some_and(|known| known.is_reachable))
+    }
+
     fn rack(&self, id: BookieId) -> Rack {
         self.known
             .read(|known| known.get(&id).map(|known| known.record.rack.clone()))
             .unwrap_or_default()
+    }
+}
+
+fn remove(known: &mut BTreeMap<BookieId, Known>, bookie: BookieId) {
+    if let Some(Known { record, .. }) = known.remove(&bookie) {
+        tracing::warn!(%bookie, address = record.address, "bookie no longer registered");
     }
 }
 
@@ -149,7 +215,7 @@ fn writable(known: &BTreeMap<BookieId, Known>) -> Vec<BookieId> {
     known.iter().filter(|(_, known)| takes(known)).map(|(id, _)| *id).collect()
 }
 
-/// Stands for a bookie that cannot be reached.
+/// The client of a bookie that is not registered, or of a vacancy.
 struct Unregistered {
     id: BookieId,
     runtime: Runtime,

@@ -18,11 +18,46 @@ use crate::kafka_protocol::{ErrorCode, Uuid};
 const CREATIONS_MAX: usize = 32;
 
 pub(super) async fn handle(call: &Call, request: Request) -> Response {
-    describe(call, request).await.unwrap_or_else(|error| {
+    let described = match call.broker.is_isolated() {
+        true => refer_to_peers(call, &request),
+        false => describe(call, request).await,
+    };
+    described.unwrap_or_else(|error| {
         // The response has no error code, and clients would believe an empty one. They ask another broker.
         call.hang_up(&error);
         Response::default()
     })
+}
+
+/// Answers for an isolated broker: it names only the other brokers, and no topic has a leader, which
+/// makes clients ask again. A list of all topics cannot be given.
+fn refer_to_peers(call: &Call, request: &Request) -> Result<Response, BrokerError> {
+    let nodes = call.nodes_of(&call.broker.known_peers());
+    let Some(named) = named_topics(call, request).filter(|_| !nodes.is_empty()) else {
+        return Err(BrokerError::NotReady(super::ISOLATED.to_owned()));
+    };
+    let leaderless = |topic: &MetadataRequestTopic| MetadataResponseTopic {
+        name: topic.name.clone().or_else(|| (call.version() < 12).then(String::new)),
+        topic_id: topic.topic_id,
+        error_code: ErrorCode::LEADER_NOT_AVAILABLE,
+        ..Default::default()
+    };
+    Ok(Response {
+        cluster_id: call.known_cluster_id(),
+        controller_id: nodes[0].id,
+        brokers: nodes.into_iter().map(broker).collect(),
+        topics: named.iter().map(leaderless).collect(),
+        ..Response::default()
+    })
+}
+
+fn broker(Node { id, host, port }: Node) -> MetadataResponseBroker {
+    MetadataResponseBroker { node_id: id, host, port, rack: None }
+}
+
+/// Returns the topics that a request names; `None` if it asks for all.
+fn named_topics<'a>(call: &Call, request: &'a Request) -> Option<&'a Vec<MetadataRequestTopic>> {
+    request.topics.as_ref().filter(|named| call.version() > 0 || !named.is_empty())
 }
 
 async fn describe(call: &Call, request: Request) -> Result<Response, BrokerError> {
@@ -60,9 +95,7 @@ async fn describe(call: &Call, request: Request) -> Result<Response, BrokerError
         }
         response.topics.push(answer);
     }
-    for Node { id, host, port } in nodes.into_values() {
-        response.brokers.push(MetadataResponseBroker { node_id: id, host, port, rack: None });
-    }
+    response.brokers = nodes.into_values().map(broker).collect();
     Ok(response)
 }
 
@@ -72,8 +105,7 @@ async fn topics(
     request: &Request,
     lookups: &mut Lookups<'_>,
 ) -> Result<Vec<(TopicKey, Result<KafkaTopic, Refusal>)>, BrokerError> {
-    let named = request.topics.as_ref().filter(|named| call.version() > 0 || !named.is_empty());
-    let Some(named) = named else {
+    let Some(named) = named_topics(call, request) else {
         let all = call.broker.kafka_topics(&call.namespace).await?.into_iter();
         let all = all.filter(|topic| call.permits(Operation::Describe, Object::Topic(&topic.name)));
         return Ok(all.map(|topic| (TopicKey::new("", topic.id), Ok(topic))).collect());

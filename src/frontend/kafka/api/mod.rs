@@ -82,6 +82,9 @@ const FOR_STRANGERS: &[i16] = &[
     messages::sasl_authenticate::Request::KEY,
 ];
 
+/// The reason for closing the connections of an isolated broker.
+pub(super) const ISOLATED: &str = "the broker is cut off from the cluster";
+
 /// The reason to close a connection, which is the only answer to a request that is not understood.
 pub(super) struct Close(pub(super) String);
 
@@ -214,6 +217,9 @@ fn admit(
     connection.metrics.count_request(name);
     if !FOR_STRANGERS.contains(&header.key) {
         connection.is_used.get_or_init(|| connection.open.set_use(Use::Active));
+        if header.key != messages::metadata::Request::KEY && connection.broker.is_isolated() {
+            return Err(Close(ISOLATED.to_owned()));
+        }
     }
     Ok(Call { connection: Arc::clone(connection), header, name, principal })
 }

@@ -43,7 +43,7 @@ impl AuditMachine {
     /// Updates the states of bookies. A newly lost or draining bookie makes a scan due.
     pub fn observe(&mut self, status: impl Fn(BookieId) -> BookieStatus, now: Instant) {
         let mut flawed = BTreeMap::new();
-        for bookie in self.named.iter().copied() {
+        for bookie in self.named.iter().copied().filter(|bookie| !bookie.is_vacancy()) {
             let status = status(bookie);
             if status != BookieStatus::Missing && self.missing.remove(&bookie).is_some() {
                 reached!("auditor: a missing bookie came back in time");
@@ -75,8 +75,11 @@ impl AuditMachine {
         }
     }
 
-    /// Returns the flaw of all copies on a bookie, if it is lost or draining.
+    /// Returns the flaw of all copies on a bookie, if it is lost, draining or a vacancy.
     pub fn flaw(&self, bookie: BookieId) -> Option<FlawKind> {
+        if bookie.is_vacancy() {
+            return Some(FlawKind::Vacant);
+        }
         self.flawed.get(&bookie).copied()
     }
 

@@ -377,6 +377,7 @@ impl CopyMachine {
             .striping
             .positions(entry)
             .filter(|place| self.order.ensemble.get(*place) != Some(&self.order.target))
+            .filter(|place| !self.order.ensemble[*place].is_vacancy())
             .collect();
         places.sort_by_key(|place| !self.order.preferred.contains(&self.order.ensemble[*place]));
         places

@@ -34,6 +34,12 @@ pub enum WriterEffect {
         /// Pairs of a replaced bookie and its replacement.
         replacements: Vec<(BookieId, BookieId)>,
     },
+    /// Marks the ledger for repair: the writer will not send committed entries to this bookie again.
+    ReportGap {
+        bookie: BookieId,
+        /// The lowest entry that it lacks.
+        first: EntryId,
+    },
     /// Reports the end of the writer. No effect follows.
     Ended(WriterEnd),
 }

@@ -14,18 +14,20 @@ use bytes::Bytes;
 
 use crate::domain::{AddAnswer, AddError, BookieId, Entry, EntryId, Instant};
 use crate::ledger::WriterEnd;
-use crate::ledger::ensemble::{Member, Striping};
+use crate::ledger::ensemble::{Member, Striping, vacancies};
 use crate::runtime::{prefetch, prefetch_queue};
 use crate::{invariant, reached};
 
 mod effect;
+mod gaps;
 mod replacing;
 
 pub use effect::{ChangeOutcome, WriterEffect, WriterSettings};
-use replacing::CHANGE_AFTER;
+use gaps::Gaps;
+use replacing::{CHANGE_AFTER, IDLE_CHANGE_PAUSE};
 
 /// Most committed entries kept for bookies that still lack them.
-const RETAINED_ENTRIES_MAX: usize = 8192;
+pub(in crate::ledger) const RETAINED_ENTRIES_MAX: usize = 8192;
 /// Most payload bytes of committed entries kept for bookies that still lack them.
 const RETAINED_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Entries per request.
@@ -49,6 +51,10 @@ pub struct WriterMachine {
     settings: WriterSettings,
     striping: Striping,
     members: Vec<Member>,
+    /// Mask of the positions without a bookie. Nothing is sent to them or retained for them.
+    vacant: u64,
+    /// At most one for each bookie that was ever in the ensemble.
+    gaps: Vec<Gaps>,
     /// Payloads appended in this turn and not sealed yet.
     queued: VecDeque<(Bytes, Instant)>,
     /// Sealed entries with consecutive ids from `sent_first` on: first committed ones that a bookie
@@ -80,10 +86,13 @@ impl WriterMachine {
             ensemble.len(),
             settings.quorum
         );
+        let members: Vec<Member> = ensemble.iter().copied().map(Member::new).collect();
         Self {
             striping: Striping::new(settings.quorum),
             settings,
-            members: ensemble.iter().copied().map(Member::new).collect(),
+            vacant: vacancies(&members),
+            members,
+            gaps: Vec::new(),
             queued: VecDeque::new(),
             sent: VecDeque::new(),
             sent_first: EntryId::FIRST,
@@ -149,6 +158,11 @@ impl WriterMachine {
             self.end(WriterEnd::Fenced);
             return;
         }
+        if answer.result.is_err()
+            && let Some(first) = answer.entries.first().filter(|first| **first < self.sent_first)
+        {
+            self.note_gap(answer.bookie, *first);
+        }
         let Some(position) = self.members.iter().position(|member| member.bookie == answer.bookie)
         else {
             reached!("ledger writer: answer of a replaced bookie ignored");
@@ -192,6 +206,7 @@ impl WriterMachine {
             self.send_new(now);
             self.send_again(now);
             self.write_lac(now);
+            self.report_gaps(Some(now));
             self.look_for_replacements(now);
         }
         std::mem::take(&mut self.effects)
@@ -202,7 +217,7 @@ impl WriterMachine {
         if self.ended {
             return None;
         }
-        let mut deadline: Option<Instant> = None;
+        let mut deadline = self.next_report();
         let mut consider = |at: Instant| {
             deadline = Some(deadline.map_or(at, |earlier| earlier.min(at)));
         };
@@ -215,9 +230,11 @@ impl WriterMachine {
                 consider((head.appended_at + self.silence()).max(self.next_change_at));
             }
         }
+        let idle = if self.sent.is_empty() { IDLE_CHANGE_PAUSE } else { Duration::ZERO };
+        let next_change_at = self.next_change_at + idle;
         for member in &self.members {
-            if member.is_stalled && self.changing.is_none() {
-                consider(self.next_change_at);
+            if (member.is_stalled || member.bookie.is_vacancy()) && self.changing.is_none() {
+                consider(next_change_at);
             }
             if let Some(failure) = &member.failure {
                 if member.is_owed {
@@ -226,7 +243,7 @@ impl WriterMachine {
                 if self.changing.is_none() {
                     let patience = if failure.is_firm() { Duration::ZERO } else { CHANGE_AFTER };
                     let due = failure.since + patience;
-                    consider(due.max(self.next_change_at));
+                    consider(due.max(next_change_at));
                 }
             }
         }
@@ -234,6 +251,11 @@ impl WriterMachine {
             consider(self.last_sent_at + self.settings.lac_interval);
         }
         deadline
+    }
+
+    /// Returns the mask of the positions in an entry's write set that have a bookie.
+    fn copies_of(&self, id: EntryId) -> u64 {
+        self.striping.mask(id) & !self.vacant
     }
 
     fn index(&self, id: EntryId) -> Option<usize> {
@@ -271,6 +293,9 @@ impl WriterMachine {
         }
         for position in 0..self.members.len() {
             let member = &self.members[position];
+            if member.bookie.is_vacancy() {
+                continue;
+            }
             if member.failure.is_some() || member.is_owed || member.is_stalled {
                 // Older entries that it lacks go first; `send_again` also sends the new ones.
                 self.members[position].is_owed = true;
@@ -425,7 +450,7 @@ impl WriterMachine {
                 self.settings.ledger,
                 self.sent_first
             );
-            let everywhere = front.acked == self.striping.mask(self.sent_first);
+            let everywhere = front.acked == self.copies_of(self.sent_first);
             let expired = now.since(front.appended_at) >= self.settings.add_timeout;
             let retained = (self.confirmed.0 - self.sent_first.0 + 1) as usize;
             let crowded =
@@ -442,14 +467,7 @@ impl WriterMachine {
                     member.is_stalled |= front.in_flight >> position & 1 == 1;
                 }
             }
-            invariant!(
-                self.retained_bytes >= front.entry.payload.len(),
-                "ledger {}: more bytes dropped than retained",
-                self.settings.ledger
-            );
-            self.retained_bytes -= front.entry.payload.len();
-            self.sent.pop_front();
-            self.sent_first = self.sent_first.next();
+            self.drop_oldest();
         }
     }
 
@@ -465,6 +483,8 @@ impl WriterMachine {
     }
 
     fn end(&mut self, reason: WriterEnd) {
+        self.drop_committed();
+        self.report_gaps(None);
         self.ended = true;
         self.queued.clear();
         self.sent.clear();

@@ -1,17 +1,19 @@
-//! The replacement of failed bookies.
+//! The replacement of failed bookies, and the filling of vacancies.
 
 use std::time::Duration;
 
 use super::{ChangeOutcome, WriterEffect, WriterMachine};
 use crate::domain::{BookieId, Instant};
 use crate::ledger::WriterEnd;
-use crate::ledger::ensemble::Member;
+use crate::ledger::ensemble::{Member, vacancies};
 use crate::{invariant, reached};
 
 /// Time after which a failing bookie is replaced if there is a spare.
 pub(super) const CHANGE_AFTER: Duration = Duration::from_secs(1);
 /// Pause between attempts to replace bookies.
 const CHANGE_PAUSE: Duration = Duration::from_secs(1);
+/// Additional pause of an idle writer, of which a broker may have very many.
+pub(super) const IDLE_CHANGE_PAUSE: Duration = Duration::from_secs(9);
 /// Most ensemble changes of one writer. After them the writer ends and its owner creates another
 /// ledger.
 const CHANGES_MAX: u32 = 100;
@@ -76,10 +78,7 @@ impl WriterMachine {
                     self.settings.ledger
                 );
                 self.changing = None;
-                while self.sent_first < start && self.sent.pop_front().is_some() {
-                    self.sent_first = self.sent_first.next();
-                }
-                self.retained_bytes = 0;
+                self.drop_committed();
                 for (position, bookie) in ensemble.into_iter().enumerate() {
                     if self.members[position].bookie == bookie {
                         continue;
@@ -92,6 +91,7 @@ impl WriterMachine {
                         sent.in_flight &= !(1 << position);
                     }
                 }
+                self.vacant = vacancies(&self.members);
             }
         }
     }
@@ -113,7 +113,7 @@ impl WriterMachine {
         };
         let failed: Vec<usize> = (0..self.members.len())
             .filter(|position| {
-                silent >> position & 1 == 1
+                (silent | self.vacant) >> position & 1 == 1
                     || self.members[*position].is_stalled
                     || self.members[*position].failure.as_ref().is_some_and(|failure| {
                         failure.is_firm() || now.since(failure.since) >= CHANGE_AFTER
@@ -129,7 +129,7 @@ impl WriterMachine {
     /// Ends the writer if so many bookies failed permanently that an entry cannot complete. Bookies
     /// with temporary errors are retried within the add timeout.
     pub(super) fn end_if_hopeless(&mut self) {
-        let firm = self.members.iter().enumerate().fold(0_u64, |mask, (position, member)| {
+        let firm = self.members.iter().enumerate().fold(self.vacant, |mask, (position, member)| {
             let is_firm = member.failure.as_ref().is_some_and(|failure| failure.is_firm());
             mask | u64::from(is_firm) << position
         });
