@@ -98,6 +98,12 @@ scenarios FILTER="":
 chaos TIME="10m":
     cargo run --release -- chaos --nodes 3 --for {{TIME}}
 
+# Take one of three nodes away while unmodified clients use them, and print a table: `just drills sigterm partition`.
+drills *OPTIONS:
+    cargo build --release
+    .ci/clients/prepare
+    target/venv/bin/python .ci/clients/drills.py {{OPTIONS}}
+
 # Start from every state that a power loss may leave, within a bound: `just crash-states --subject bookie`.
 crash-states *OPTIONS:
     cargo run --release -- sim crash-states {{OPTIONS}}

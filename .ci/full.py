@@ -50,6 +50,7 @@ PARTS = [
     ("fuzz targets", ".ci/fuzz/run 2h", r"^\d+ targets, .*"),
     ("speed of the simulator", f"{SEAWALL} sim speed --check", r"polls of tasks per virtual second: .*"),
     ("chaos on real processes", f"{SEAWALL} chaos --nodes 3 --for 10m", r"publishes: \d+ committed.*|faults: \d+"),
+    ("fault drills", f".ci/clients/prepare && {FAST} target/venv/bin/python .ci/clients/drills.py --format-level 6 --format-level 7", r"drills: ok, (.*)"),
     ("real clients", ".ci/clients/run 50 3", None),
     ("Java client", ".ci/clients/prepare && target/venv/bin/python .ci/clients/java_features.py long", r"\d+ tests with .* passed"),
     ("features by client", "target/venv/bin/python .ci/clients/feature_table.py", r"ok, (.*)"),
