@@ -9,6 +9,7 @@ use seawall::simulator::checkers::final_chain;
 use seawall::simulator::history::{MessageNumber, encode_body};
 use seawall::simulator::plan::Topology;
 use seawall::simulator::workloads::{SendOutcome, WorkloadClient};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::support::brokers::{owner, publish_on};
 use crate::support::http::http;
