@@ -117,10 +117,11 @@ fn a_second_node_may_fail_before_the_first_is_repaired() {
             let (second, _) = owner(&mut stage).await;
             start(&mut stage, &first).await;
             kill(&mut stage, &second);
+            stage.ask_only(Some(&first));
             let began = stage.world.now();
             acknowledged.extend(publish_on(&mut stage, 25).await);
             let took = stage.world.now() - began;
-            assert!(took < Duration::from_secs(5), "{took:?}");
+            assert!(took < Duration::from_secs(10), "a silent failure took {took:?}");
             stage.all_there(&acknowledged).await;
             stage.pass(Duration::from_secs(30)).await;
             assert_ne!(under_replicated(&mut stage).await, []);

@@ -7,8 +7,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use seawall::domain::{EntryId, LedgerId};
-use seawall::ledger::{LedgerClient, LedgerConfig, RemoteBookieConfig, WriterEnd, WriterEvents};
+use seawall::domain::{BookieId, EntryId, LedgerId};
+use seawall::ledger::{
+    BookieClient, BookiePool, LedgerClient, LedgerConfig, RemoteBookieConfig, WriterEnd,
+    WriterEvents,
+};
 use seawall::metadata::{
     Expect, Metadata, MetadataClient, MetadataError, RemoteMetadata, RemoteMetadataConfig,
     Revision, SessionId, Versioned, WatchStream,
@@ -58,6 +61,19 @@ pub fn metadata_at(runtime: &Runtime, addresses: &[String]) -> Metadata {
     Arc::new(RemoteMetadata::new(runtime.clone(), addresses, RemoteMetadataConfig::default()))
 }
 
+/// Bookies whose probes are ignored, so that a scenario can make a writer choose an unreachable one.
+struct Unprobed(Arc<RegisteredBookies>);
+
+impl BookiePool for Unprobed {
+    fn bookie(&self, id: BookieId) -> Arc<dyn BookieClient> {
+        self.0.bookie(id)
+    }
+
+    fn writable(&self) -> Vec<BookieId> {
+        self.0.writable()
+    }
+}
+
 /// Returns a ledger client of a machine.
 pub fn ledgers(runtime: &Runtime, metadata: Metadata) -> LedgerClient {
     let signal = Shutdown::new().signal();
@@ -68,7 +84,12 @@ pub fn ledgers(runtime: &Runtime, metadata: Metadata) -> LedgerClient {
         RemoteBookieConfig::default(),
         signal,
     );
-    LedgerClient::new(runtime.clone(), metadata, bookies, LedgerConfig::default())
+    LedgerClient::new(
+        runtime.clone(),
+        metadata,
+        Arc::new(Unprobed(bookies)),
+        LedgerConfig::default(),
+    )
 }
 
 /// A metadata client that can hold changes back. Reads always pass.
