@@ -4,6 +4,7 @@ Prints a table, and fails if a message is lost, an operation fails or a limit is
 """
 
 import argparse
+import contextlib
 import datetime
 import json
 import os
@@ -305,6 +306,15 @@ def isolated(*command):
     return ["setpriv", "--pdeathsig", "KILL", "unshare", *user, "--net", "--pid", "--mount-proc", "--kill-child", *command]
 
 
+def raise_priority():
+    """Prefers nodes and clients to other work on the machine, if that is permitted."""
+    with contextlib.suppress(OSError):
+        os.setpriority(os.PRIO_PROCESS, 0, -10)
+        # With autogroups, the priority of a process counts only within its session.
+        os.setsid()
+        pathlib.Path("/proc/self/autogroup").write_text("-10")
+
+
 def prepare_machine():
     """Installs iproute2 and nftables if possible. Returns the reason why drills cannot run here, if there is one."""
     os.environ["PATH"] += ":/usr/sbin:/sbin"
@@ -400,6 +410,7 @@ def main():
     options = parse_options()
     if options.inside:
         name, level, directory = options.inside
+        raise_priority()
         Drill(name, int(level), options, pathlib.Path(directory)).run()
     if obstacle := prepare_machine():
         # The short form is part of the test command, which anybody can run.
@@ -411,8 +422,6 @@ def main():
         chosen = SHORT
     if any(name.startswith("kafka-") for name, _ in chosen):
         jars()
-    if os.geteuid() == 0 and not options.short:
-        os.setpriority(os.PRIO_PROCESS, 0, -10)
     root, load_before = pathlib.Path(tempfile.mkdtemp(prefix="seawall-drills-")), os.getloadavg()[0]
     print(f"drills: logs are in {root}", flush=True)
     alone = [drill for drill in chosen if drill[0] == "load" or drill[0].startswith("kafka-")]
