@@ -160,7 +160,8 @@ class ApacheKafka(Cluster):
     def __init__(self, directory):
         super().__init__(directory)
         voters = ",".join(f"{node.number}@{node.host}:9094" for node in self.nodes)
-        java = ["java", "-XX:-UsePerfData", "-Dorg.slf4j.simpleLogger.showDateTime=true", "-cp", jars()]
+        # The load is light, and three optimizing compilers would delay the nodes more than they help.
+        java = ["java", *COMPILE_LITTLE, "-XX:-UsePerfData", "-Dorg.slf4j.simpleLogger.showDateTime=true", "-cp", jars()]
         for node in self.nodes:
             node.config.write_text("\n".join([
                 "process.roles=broker,controller", f"node.id={node.number}", f"controller.quorum.voters={voters}",
@@ -168,9 +169,9 @@ class ApacheKafka(Cluster):
                 "controller.listener.names=CONTROLLER", "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT",
                 f"log.dirs={node.data}", "default.replication.factor=3", "min.insync.replicas=2", "offsets.topic.num.partitions=4",
                 "group.initial.rebalance.delay.ms=0", ""]))
-            subprocess.run([*java, *COMPILE_LITTLE, "kafka.tools.StorageTool", "format", "-t", "4L6g3nShT-eMCtK--X86sw", "-c", node.config],
+            subprocess.run([*java, "kafka.tools.StorageTool", "format", "-t", "4L6g3nShT-eMCtK--X86sw", "-c", node.config],
                            check=True, capture_output=True)
-            node.command = [*java, "-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "kafka.Kafka", node.config]
+            node.command = [*java, "-Xmx512m", "kafka.Kafka", node.config]
 
     def kafka_options(self, nodes):
         return {"bootstrap.servers": ",".join(f"{node.host}:9092" for node in nodes), "log_level": 0}
