@@ -55,6 +55,7 @@ PARTS = [
     ("Java client", ".ci/clients/prepare && target/venv/bin/python .ci/clients/java_features.py long", r"\d+ tests with .* passed"),
     ("features by client", "target/venv/bin/python .ci/clients/feature_table.py", r"ok, (.*)"),
     ("operations guides", ".ci/clients/prepare && target/venv/bin/python .ci/clients/guides.py && target/venv/bin/python .ci/clients/old_backup.py", r"guides: ok|old backup: ok"),
+    ("full disks and metadata", ".ci/clients/prepare && target/venv/bin/python .ci/clients/full_stores.py long", r"full stores: ok"),
     ("page in a browser", ".ci/clients/browser", None),
     ("admin commands", ".ci/clients/long/run admin_commands", r"\d+ commands$"),
     ("explanations", ".ci/clients/long/run why", None),

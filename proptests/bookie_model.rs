@@ -15,7 +15,7 @@ use proptest::prelude::*;
 use seawall::bookie::{Bookie, BookieConfig, LedgerDirectory, LedgerPresence};
 use seawall::domain::{
     AddAnswer, AddBatch, AddError, AddSink, BookieId, CreatorToken, Entry, EntryId, LedgerId,
-    ReadError, ReadRequest,
+    Priority, ReadError, ReadRequest,
 };
 use seawall::runtime::{CreateMode, OpenMode, Runtime};
 use tokio::sync::oneshot;
@@ -122,7 +122,13 @@ pub fn begin_add(
     entries: Vec<Entry>,
 ) -> oneshot::Receiver<AddAnswer> {
     let (sender, answer) = oneshot::channel();
-    let batch = AddBatch { ledger: LedgerId(ledger), creator: CREATOR, recovery, entries };
+    let batch = AddBatch {
+        ledger: LedgerId(ledger),
+        creator: CREATOR,
+        recovery,
+        priority: Priority::Normal,
+        entries,
+    };
     bookie.add(batch, Arc::new(OneAnswer(Mutex::new(Some(sender)))));
     answer
 }

@@ -89,7 +89,7 @@ impl Model {
                 self.clients.get_mut(&id.client).unwrap().1.insert(id.sequence, answer);
                 answer
             }
-            Command::Put { key, value, expect, session } => {
+            Command::Put { key, value, expect, session, .. } => {
                 let session = session.map(|session| session.0);
                 if session.is_some_and(|session| !self.sessions.contains_key(&session)) {
                     return Err(Refused::SessionEnded);
@@ -165,7 +165,7 @@ fn session() -> impl Strategy<Value = SessionId> {
 fn once() -> impl Strategy<Value = Command> {
     let command = prop_oneof![
         4 => (key(), "[a-z]{0,8}", expect()).prop_map(|(key, value, expect)| {
-            Command::Put { key, value: Bytes::from(value), expect, session: None }
+            Command::Put { key, value: Bytes::from(value), expect, session: None, store_bytes_max: u64::MAX }
         }),
         1 => (key(), expect()).prop_map(|(key, expect)| Command::Delete { key, expect }),
         1 => key().prop_map(|key| Command::NextNumber { key }),
@@ -183,7 +183,7 @@ fn command() -> impl Strategy<Value = Command> {
         1 => Just(Command::OpenClient),
         6 => (key(), "[a-z]{0,8}", expect(), proptest::option::of(session())).prop_map(
             |(key, value, expect, session)| {
-                Command::Put { key, value: Bytes::from(value), expect, session }
+                Command::Put { key, value: Bytes::from(value), expect, session, store_bytes_max: u64::MAX }
             }
         ),
         3 => (key(), expect()).prop_map(|(key, expect)| Command::Delete { key, expect }),

@@ -16,8 +16,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use seawall::bookie::{Bookie, BookieConfig, BookieService, LedgerDirectory, LedgerPresence};
 use seawall::domain::{
-    AddAnswer, AddBatch, AddSink, BookieId, CreatorToken, Entry, EntryId, LedgerId, ReadError,
-    ReadRequest,
+    AddAnswer, AddBatch, AddSink, BookieId, CreatorToken, Entry, EntryId, LedgerId, Priority,
+    ReadError, ReadRequest,
 };
 use seawall::ledger::{BookieClient, RemoteBookie, RemoteBookieConfig};
 use seawall::rpc::{Routes, ServerConfig, serve};
@@ -77,7 +77,13 @@ fn batch(first: i64) -> AddBatch {
             Entry::seal(LEDGER, EntryId(id), EntryId::NONE, 1, payload)
         })
         .collect();
-    AddBatch { ledger: LEDGER, creator: CREATOR, recovery: false, entries }
+    AddBatch {
+        ledger: LEDGER,
+        creator: CREATOR,
+        recovery: false,
+        priority: Priority::Normal,
+        entries,
+    }
 }
 
 fn read_of(entry: EntryId) -> ReadRequest {

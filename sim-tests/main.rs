@@ -9,6 +9,7 @@ mod deduplication;
 mod determinism;
 mod failed_sync;
 mod flipped_bytes;
+mod full_stores;
 mod journal_directories;
 mod ledger_directories;
 mod many_topics;

@@ -7,8 +7,7 @@ use super::BookieStep;
 use super::journal::{AddItem, JournalItem, JournalQueue, batch_bytes};
 use super::ledger_state::{FenceState, LedgerInfo};
 use super::shared::Shared;
-use super::space::Space;
-use crate::domain::{AddAnswer, AddBatch, AddError, AddSink, EntryId};
+use crate::domain::{AddAnswer, AddBatch, AddError, AddSink, EntryId, Space};
 use crate::reached;
 
 /// Queues a batch for the journal, or answers with the reason for refusing it.
@@ -29,6 +28,7 @@ pub(super) fn add(shared: &Arc<Shared>, batch: AddBatch, sink: Arc<dyn AddSink>)
         reached!("bookie: add refused, journal queue full");
         return answer(shared, &batch, sink.as_ref(), Err(AddError::Overloaded));
     }
+    shared.spaces.admit(bytes as u64);
     shared.tell(BookieStep::Takes(&batch));
     let item = AddItem { ledger: Arc::clone(&ledger), batch, bytes, offset: 0, sink };
     // The check and the insertion happen under one lock: every add that passes the check is in the
@@ -77,10 +77,11 @@ fn check(shared: &Shared, batch: &AddBatch) -> Result<(), AddError> {
 }
 
 fn check_space(space: Space, batch: &AddBatch) -> Result<(), AddError> {
-    match space {
-        Space::Enough => {}
-        Space::Low if batch.recovery => reached!("bookie: recovery add while read-only"),
-        Space::Low | Space::Reserve => return Err(AddError::ReadOnly),
+    if !space.accepts(batch.priority) {
+        return Err(AddError::ReadOnly);
+    }
+    if space.is_full() {
+        reached!("bookie: an add uses the reserve");
     }
     Ok(())
 }

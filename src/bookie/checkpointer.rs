@@ -17,6 +17,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 use super::journal::{JournalFileId, JournalFiles};
+use super::reclaim;
 use super::shared::Shared;
 use super::storage::{
     CheckpointFile, EntryLogWriter, LedgerLogPlace, LedgerLogWriter, LogUse, Pace, Run,
@@ -103,7 +104,7 @@ impl Checkpointer {
         let interval = shared.config.checkpoint_interval;
         let mut has_just_made_one = false;
         loop {
-            self.note_free_space().await;
+            shared.note_free_space().await;
             if !std::mem::take(&mut has_just_made_one)
                 && let Err(error) = self.upkeep().await
             {
@@ -146,23 +147,6 @@ impl Checkpointer {
         }
     }
 
-    async fn note_free_space(&self) {
-        let disk = &self.shared.runtime.disk;
-        let config = &self.shared.config;
-        let mut ledgers = Vec::new();
-        for directory in config.ledger_directories() {
-            let Ok(free) = disk.free_space(&directory).await else { return };
-            ledgers.push(free);
-        }
-        let mut journals = Vec::new();
-        for directory in config.journal_directories() {
-            let Ok(free) = disk.free_space(&directory).await else { return };
-            journals.push(free);
-        }
-        self.shared.spaces.note(&journals, &ledgers);
-        self.shared.kept.lock().note_free_space(&journals);
-    }
-
     /// Performs the periodic work.
     async fn upkeep(&mut self) -> Result<(), CheckpointError> {
         // First, because on a full disk the checkpoint needs the space of spare files.
@@ -183,10 +167,10 @@ impl Checkpointer {
             if copied >= config.write_cache_bytes as u64 {
                 break;
             }
-            // Copies must leave the space that checkpoints need to free any. Those of a file that is
-            // mostly garbage may go further, because they free more than they take.
+            // Copies must leave the space that checkpoints need to free any. Those of a file with
+            // much garbage may go further, because they free more than they take.
             let bytes = shared.index.log_use(log).bytes;
-            let share = if bytes < config.journal_file_bytes / 2 { 2 } else { 1 };
+            let share = if bytes < config.journal_file_bytes / 4 * 3 { 2 } else { 1 };
             if shared.spaces.free_bytes() < config.free_space_low_bytes / share + copied + bytes {
                 continue;
             }
@@ -371,6 +355,9 @@ impl Checkpointer {
             shared.gone().retain(|ledger| !gone.contains(ledger));
         }
         self.release_unused_files().await?;
+        if shared.spaces.is_short() {
+            return self.reclaim(stop).await;
+        }
         let logs = self.writer.extents().clone();
         for (log, extent) in &logs {
             if self.writer.is_current(*log) {
@@ -384,6 +371,65 @@ impl Checkpointer {
             }
         }
         self.remove_unused_logs().await
+    }
+
+    /// Frees space on a disk that is nearly full. Unlike the usual compaction this includes the current logs
+    /// and those with little garbage, and needs only a little free space itself.
+    async fn reclaim(&mut self, stop: &ShutdownSignal) -> Result<(), CheckpointError> {
+        let shared = Arc::clone(&self.shared);
+        let used = |(log, extent): (&u64, &u64)| (*log, *extent, shared.index.log_use(*log).bytes);
+        let logs = self.writer.extents().iter().map(used);
+        let is_full = shared.spaces.bookie().is_full();
+        let wasteful = reclaim::wasteful(logs, is_full, shared.config.free_space_low_bytes);
+        wasteful.iter().for_each(|log| self.writer.close(*log));
+        self.remove_unused_logs().await?;
+        // Checkpoints wait meanwhile, so a round copies about one log.
+        let mut copied = 0;
+        for log in wasteful {
+            shared.note_free_space().await;
+            let is_done = copied >= shared.config.entry_log_bytes || !shared.spaces.is_short();
+            if is_done || stop.is_triggered() {
+                break;
+            }
+            if self.writer.extents().contains_key(&log) {
+                copied += shared.index.log_use(log).bytes;
+                self.compact_from_end(log, stop).await?;
+                self.remove_unused_logs().await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Compacts a closed log in steps: copies its last runs, and truncates it before them. The checkpoint
+    /// file has the new length first: after a crash in between, the next start truncates the log.
+    async fn compact_from_end(
+        &mut self,
+        log: u64,
+        stop: &ShutdownSignal,
+    ) -> Result<(), CheckpointError> {
+        let shared = Arc::clone(&self.shared);
+        let low = shared.config.free_space_low_bytes;
+        let mut runs = shared.poison_on_error(shared.index.runs_in(log))?;
+        runs.sort_by_key(Run::end_offset);
+        while let Some(end) = runs.last().map(Run::end_offset) {
+            // A damaged run was not copied, and holds everything before it.
+            if shared.index.log_use(log).runs > runs.len() as u64 || stop.is_triggered() {
+                break;
+            }
+            if self.writer.shorten(log, end) {
+                reached!("bookie: entry log truncated");
+                invariant!(!self.index_unflushed, "the index on disk may refer beyond the new end");
+                self.replace_file(self.last.clone()).await?;
+                shared.logs.open(log).await?.set_length(end).await?;
+            }
+            shared.note_free_space().await;
+            let step = reclaim::take_step(&mut runs, shared.spaces.free_bytes(), low);
+            if step.is_empty() {
+                break;
+            }
+            self.copy(log, step, false).await?;
+        }
+        Ok(())
     }
 
     async fn remove_unused_logs(&mut self) -> Result<(), CheckpointError> {
@@ -424,9 +470,14 @@ impl Checkpointer {
     /// Copies the used part of an entry log or journal file to the current log. The old file remains
     /// until no run refers to it, and the new log is in the checkpoint file before the index refers to it.
     async fn compact(&mut self, log: u64, paced: bool) -> Result<(), CheckpointError> {
+        let runs = self.shared.poison_on_error(self.shared.index.runs_in(log))?;
+        self.copy(log, runs, paced).await
+    }
+
+    async fn copy(&mut self, log: u64, runs: Vec<Run>, paced: bool) -> Result<(), CheckpointError> {
         let _state = in_state!("bookie: compaction");
         let shared = Arc::clone(&self.shared);
-        let mut runs = shared.poison_on_error(shared.index.runs_in(log))?.into_iter().peekable();
+        let mut runs = runs.into_iter().peekable();
         let now = shared.runtime.clock.now();
         self.damaged.retain(|_, due| *due > now);
         while runs.peek().is_some() {

@@ -73,9 +73,11 @@ settings! {
         /// Size at which an entry log is closed and a new one is started.
         #[allowed(1 << 20..=64 << 30)]
         pub entry_log_bytes: u64 = 512 << 20,
-        /// Free disk space below which the bookie becomes read-only.
+        /// Free disk space below which the bookie becomes read-only. It is the reserve for cursors, recovery
+        /// and deletions (docs/operating/full_stores.md).
         pub free_space_low_bytes: u64 = 256 << 20,
-        /// Interval at which deleted ledgers are looked up and their disk space is reclaimed.
+        /// Interval at which deleted ledgers are looked up and their disk space is reclaimed. A bookie
+        /// that is nearly full does it every few seconds.
         #[allowed(100 * MILLISECOND..=TEN_YEARS)]
         pub garbage_interval: Duration = 60 * SECOND,
         /// Rate at which stored entries are checked for damage, in bytes per second; 0 disables the

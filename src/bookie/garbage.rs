@@ -2,6 +2,7 @@
 //! definite answer from metadata.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::oneshot;
 
@@ -17,7 +18,11 @@ use crate::runtime::MailboxSender;
 /// The number of tombstones queued before waiting for them, so that they share journal groups.
 const BURIED_AT_ONCE: usize = 256;
 
-/// Collects garbage every `garbage_interval` until the bookie stops.
+/// The pause between two collections while space is short.
+const SHORT_PAUSE: Duration = Duration::from_secs(2);
+const PAUSE_PER_LEDGER: Duration = Duration::from_micros(20);
+
+/// Collects garbage every `garbage_interval`, and more often while space is short, until the bookie stops.
 pub(super) async fn run(
     shared: Arc<Shared>,
     directory: Arc<dyn LedgerDirectory>,
@@ -29,11 +34,24 @@ pub(super) async fn run(
             biased;
             () = stop.triggered() => return,
             () = shared.runtime.clock.sleep(shared.config.garbage_interval) => {}
+            () = until_short(&shared) => {}
         }
         tokio::select! {
             biased;
             () = stop.triggered() => return,
             () = collect(&shared, directory.as_ref(), &checkpointer) => {}
+        }
+    }
+}
+
+/// Pauses until space is short. Each collection reads all ledger records, so a bookie with many ledgers
+/// pauses longer.
+async fn until_short(shared: &Shared) {
+    let pause = SHORT_PAUSE + PAUSE_PER_LEDGER.saturating_mul(shared.ledgers.len() as u32);
+    loop {
+        shared.runtime.clock.sleep(pause).await;
+        if shared.spaces.is_short() {
+            return;
         }
     }
 }

@@ -17,6 +17,7 @@ mod read;
 mod read_back;
 mod read_cache;
 mod read_pace;
+mod reclaim;
 mod record;
 mod scrub;
 mod server;

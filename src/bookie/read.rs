@@ -232,6 +232,13 @@ fn corrupt(
     if !is_first {
         return Ok(false);
     }
+    // An entry log is truncated only after the index has stopped referring to its end.
+    let is_elsewhere = |found: Option<Run>| found.is_none_or(|found| found.log != run.log);
+    if !run.is_in_journal()
+        && shared.index.find(run.ledger, entry.max(run.first)).is_ok_and(is_elsewhere)
+    {
+        return Err(ReadError::Unknown("the entries have moved".to_owned()));
+    }
     reached!("bookie: damaged copy found by a read");
     shared.counters.corrupt_found.fetch_add(1, Ordering::Relaxed);
     shared.note_damaged(run.ledger);

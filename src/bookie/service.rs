@@ -11,11 +11,10 @@ use super::checkpointer::CheckpointerCommand;
 use super::journal::{JournalItem, JournalQueue};
 use super::ledger_state::{FenceState, LedgerState};
 use super::shared::Shared;
-use super::space::Space;
 use super::{BookieConfig, BookieStep};
 use crate::domain::{
     AddBatch, AddSink, BookieId, CreatorToken, Entry, EntryId, LastAddConfirmed, LedgerId,
-    ReadError, ReadRequest,
+    ReadError, ReadRequest, Space,
 };
 use crate::runtime::{DiskError, MailboxSender, Runtime};
 
@@ -87,7 +86,7 @@ pub struct BookieStats {
     pub entry_log_bytes: u64,
     /// Free bytes of the ledger directory with the most.
     pub free_bytes: u64,
-    /// The bookie accepts no writes because a disk is nearly full.
+    /// The bookie accepts no messages because a disk is nearly full.
     pub read_only: bool,
     /// The bookie accepts only recovery and repair adds because an operator is removing it.
     pub draining: bool,
@@ -251,6 +250,16 @@ impl Bookie {
             read_cache_hits,
             read_cache_misses,
         }
+    }
+
+    /// Returns the space left on the bookie's disks.
+    pub fn space(&self) -> Space {
+        self.shared.spaces.bookie()
+    }
+
+    /// Waits until [`Self::space`] is not `known`.
+    pub async fn space_changed(&self, known: Space) {
+        self.shared.spaces.changed(known).await;
     }
 
     /// Starts or ends draining. A draining bookie accepts only recovery and repair adds; writers

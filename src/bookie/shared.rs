@@ -119,6 +119,8 @@ pub(super) struct Shared {
     pub stopped: AtomicBool,
     /// The number of callers waiting for last add confirmed to change.
     pub waiting_readers: AtomicUsize,
+    /// Held while the free space is measured, so that no result replaces a newer one.
+    measuring: tokio::sync::Mutex<()>,
 }
 
 impl Deref for Shared {
@@ -143,6 +145,7 @@ impl Shared {
             reported_incomplete: AtomicBool::new(false),
             stopped: AtomicBool::new(false),
             waiting_readers: AtomicUsize::new(0),
+            measuring: tokio::sync::Mutex::default(),
         }
     }
 
@@ -172,6 +175,38 @@ impl Shared {
             written: journals.clone().map(|one| one.bytes_written.load(Ordering::Relaxed)).sum(),
             has_work: journals.clone().any(|one| one.bytes() > 0),
             idle: synced_at.map_or(Duration::MAX, |at| now.since(at)),
+        }
+    }
+
+    /// Measures the free space. Entries that are accepted and not yet in an entry log count as written.
+    pub async fn note_free_space(&self) {
+        let _measuring = self.measuring.lock().await;
+        let queued: usize = self.journals.iter().map(JournalQueue::bytes).sum();
+        let unwritten = (queued + self.cache.lock().bytes()) as u64;
+        let disk = &self.runtime.disk;
+        let mut ledgers = Vec::new();
+        for directory in self.config.ledger_directories() {
+            let Ok(free) = disk.free_space(&directory).await else { return };
+            ledgers.push(free.saturating_sub(unwritten));
+        }
+        let mut journals = Vec::new();
+        for directory in self.config.journal_directories() {
+            let Ok(free) = disk.free_space(&directory).await else { return };
+            journals.push(free);
+        }
+        self.spaces.note(&journals, &ledgers);
+        self.kept.lock().note_free_space(&journals);
+    }
+
+    /// Measures the free space whenever adds have taken a part of it, until the bookie stops.
+    pub async fn watch_free_space(self: Arc<Self>) {
+        let stop = self.shutdown.signal();
+        loop {
+            tokio::select! {
+                biased;
+                () = stop.triggered() => return,
+                () = self.spaces.check_wanted.notified() => self.note_free_space().await,
+            }
         }
     }
 

@@ -7,50 +7,45 @@
 
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 
+use tokio::sync::Notify;
+
 use super::ledger_state::LedgerState;
 use super::storage::Placement;
-use crate::domain::LedgerId;
+use crate::domain::{KIBIBYTE, LedgerId, MEBIBYTE, Space};
 use crate::reached;
+use crate::runtime::Watched;
 
-/// The writes that a directory, or the whole bookie, still accepts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Space {
-    /// Accepts all writes.
-    Enough,
-    /// Accepts fences and the adds of recovery and repair. A ledger directory accepts only ledgers
-    /// already stored in it.
-    Low,
-    /// Accepts fences only. A ledger directory accepts nothing.
-    Reserve,
+/// A full bookie takes messages again when it has a quarter more than `free_space_low_bytes`, or this much.
+const RESUME_MARGIN_MAX: u64 = 64 * MEBIBYTE;
+/// The free space is measured again after adds of this part of `free_space_low_bytes`.
+const CHECK_PART: u64 = 16;
+const CHECK_BYTES_MIN: u64 = 32 * KIBIBYTE;
+const CHECK_BYTES_MAX: u64 = 16 * MEBIBYTE;
+/// Garbage is collected eagerly below this many times `free_space_low_bytes`.
+const SHORT_FACTOR: u64 = 2;
+
+/// Returns the state of a directory with this much free space. It improves only when the free space exceeds
+/// a limit by a margin. The last quarter of `low` is left to checkpoints, compaction and the index.
+fn next(state: Space, free: u64, low: u64) -> Space {
+    let limits = [(Space::Enough, low), (Space::Low, low / 2), (Space::Scarce, low / 4)];
+    let is_reached = |(space, limit): &(Space, u64)| {
+        let margin = if *space < state { (limit / 4).min(RESUME_MARGIN_MAX) } else { 0 };
+        free >= limit.saturating_add(margin)
+    };
+    limits.into_iter().find(is_reached).map_or(Space::Exhausted, |(space, _)| space)
 }
 
-impl Space {
-    /// Returns the next state for this much free space. The state improves only when free space
-    /// exceeds the limit by a quarter.
-    const fn next(self, free: u64, low: u64) -> Self {
-        if free < low / 4 {
-            Self::Reserve
-        } else if free < low || (!matches!(self, Self::Enough) && free < low + low / 4) {
-            Self::Low
-        } else {
-            Self::Enough
-        }
-    }
-}
-
+/// The state of a directory. A ledger directory that is full gets no new ledgers if another one has more
+/// space.
 struct Cell(AtomicU8);
 
 impl Cell {
     fn get(&self) -> Space {
-        match self.0.load(Ordering::Relaxed) {
-            0 => Space::Enough,
-            1 => Space::Low,
-            _ => Space::Reserve,
-        }
+        Space::ALL[usize::from(self.0.load(Ordering::Relaxed))]
     }
 
     fn note(&self, free: u64, low: u64) {
-        self.0.store(self.get().next(free, low) as u8, Ordering::Relaxed);
+        self.0.store(next(self.get(), free, low) as u8, Ordering::Relaxed);
     }
 }
 
@@ -61,6 +56,12 @@ pub(super) struct Spaces {
     low: u64,
     /// Free bytes of the ledger directory with the most.
     free: AtomicU64,
+    /// The state of the whole bookie.
+    state: Watched<Space>,
+    /// Bytes of the adds accepted since the start.
+    admitted: AtomicU64,
+    /// Notified when so much was added that the free space must be measured again.
+    pub check_wanted: Notify,
 }
 
 impl Spaces {
@@ -72,21 +73,62 @@ impl Spaces {
             ledgers: enough(ledger_directories),
             low,
             free: AtomicU64::new(0),
+            state: Watched::default(),
+            admitted: AtomicU64::new(0),
+            check_wanted: Notify::new(),
         }
     }
 
     /// Updates the state with the free bytes of each journal directory and each ledger directory.
     pub fn note(&self, journals: &[u64], ledgers: &[u64]) {
-        let before = self.bookie();
         let cells = self.journals.iter().chain(&self.ledgers);
         for (cell, free) in cells.zip(journals.iter().chain(ledgers)) {
             cell.note(*free, self.low);
         }
         self.free.store(ledgers.iter().copied().max().unwrap_or(0), Ordering::Relaxed);
         let space = self.bookie();
-        if before != space {
-            tracing::warn!(?journals, ?ledgers, ?space, "the state of free disk space changed");
+        if self.state.get() == space {
+            return;
         }
+        self.state.set(space);
+        match space {
+            Space::Enough => tracing::info!(?journals, ?ledgers, "the bookie is writable again"),
+            Space::Low => tracing::warn!(
+                ?journals,
+                ?ledgers,
+                "the bookie is read-only: its disks are full, except for the reserve for cursors and deletions"
+            ),
+            Space::Scarce => tracing::error!(
+                ?journals,
+                ?ledgers,
+                "the bookie is read-only, and its reserve for cursors is used up"
+            ),
+            Space::Exhausted => tracing::error!(
+                ?journals,
+                ?ledgers,
+                "the bookie is read-only, and its whole reserve is used up"
+            ),
+        }
+    }
+
+    /// Counts an accepted add. Without this, fast publishers would use up the reserve between two
+    /// checkpoints.
+    pub fn admit(&self, bytes: u64) {
+        let step = (self.low / CHECK_PART).clamp(CHECK_BYTES_MIN, CHECK_BYTES_MAX);
+        let before = self.admitted.fetch_add(bytes, Ordering::Relaxed);
+        if before % step + bytes >= step {
+            self.check_wanted.notify_one();
+        }
+    }
+
+    /// Waits until the state of the bookie is not `known`.
+    pub async fn changed(&self, known: Space) {
+        self.state.wait_until(|state| (*state != known).then_some(())).await;
+    }
+
+    /// Returns whether the bookie is full or soon will be.
+    pub fn is_short(&self) -> bool {
+        self.bookie().is_full() || self.free_bytes() < self.low.saturating_mul(SHORT_FACTOR)
     }
 
     /// Returns the state of the whole bookie: the worse of its best ledger directory and its best
@@ -95,8 +137,8 @@ impl Spaces {
     pub fn bookie(&self) -> Space {
         let best_of = |cells: &[Cell]| cells.iter().map(Cell::get).min().unwrap_or(Space::Enough);
         let first = match self.ledgers[0].get() {
-            Space::Reserve => Space::Low,
-            Space::Low | Space::Enough => Space::Enough,
+            Space::Exhausted => Space::Low,
+            Space::Scarce | Space::Low | Space::Enough => Space::Enough,
         };
         best_of(&self.ledgers).max(first).max(best_of(&self.journals))
     }
@@ -137,7 +179,7 @@ impl Spaces {
     /// Returns whether the directory accepts more entries of its own ledgers. If all directories
     /// are full, each is treated as accepting.
     fn takes_more(&self, directory: usize) -> bool {
-        let is_spent = |cell: &Cell| cell.get() == Space::Reserve;
+        let is_spent = |cell: &Cell| cell.get() == Space::Exhausted;
         self.ledgers.get(directory).is_some_and(|cell| !is_spent(cell))
             || self.ledgers.iter().all(is_spent)
     }
@@ -205,9 +247,27 @@ mod tests {
         spaces.note(&[5000], &[200, 5000]);
         assert_eq!(spaces.bookie(), Space::Low, "index and checkpoint file are in the first");
         spaces.note(&[200], &[5000, 5000]);
-        assert_eq!(spaces.bookie(), Space::Reserve);
+        assert_eq!(spaces.bookie(), Space::Exhausted);
         spaces.note(&[5000], &[200, 200]);
-        assert_eq!(spaces.bookie(), Space::Reserve);
+        assert_eq!(spaces.bookie(), Space::Exhausted);
         assert!(!spaces.place(&ledger(&table, 1)).moved, "nowhere to go");
+    }
+
+    #[test]
+    fn each_state_is_left_only_beyond_a_margin() {
+        let mut state = Space::Enough;
+        for (free, expected) in [
+            (1000, Space::Enough),
+            (999, Space::Low),
+            (499, Space::Scarce),
+            (249, Space::Exhausted),
+            (300, Space::Exhausted),
+            (600, Space::Scarce),
+            (1249, Space::Low),
+            (1250, Space::Enough),
+        ] {
+            state = next(state, free, LOW);
+            assert_eq!(state, expected, "{free}");
+        }
     }
 }

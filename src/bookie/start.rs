@@ -188,6 +188,8 @@ pub(super) async fn start(
     let gone = shared.ledgers.all();
     let gone = gone.iter().filter(|ledger| ledger.info().deleted).map(|ledger| ledger.id);
     shared.gone().extend(gone);
+    // Before the first add: a bookie that was full must not give its reserve to messages.
+    shared.note_free_space().await;
     let ends = begun.into_iter().zip(mailboxes).zip(&journals).enumerate();
     for (number, (((file, position), mailbox), files)) in ends {
         let (shared, files) = (Arc::clone(&shared), files.clone());
@@ -198,6 +200,7 @@ pub(super) async fn start(
     runtime.tasks.spawn("bookie-checkpointer", task.run());
     let collector = super::garbage::run(Arc::clone(&shared), directory, checkpointer.clone());
     runtime.tasks.spawn("bookie-garbage", collector);
+    runtime.tasks.spawn("bookie-space", Arc::clone(&shared).watch_free_space());
     runtime.tasks.spawn("bookie-scrubber", super::scrub::run(Arc::clone(&shared)));
     Ok((shared, checkpointer))
 }

@@ -279,6 +279,11 @@ impl Halves {
         frozen || self.active.ledgers.contains_key(&ledger)
     }
 
+    /// Returns the size of the entries that wait for a flush.
+    pub fn bytes(&self) -> usize {
+        self.active.bytes + self.frozen.as_ref().map_or(0, |frozen| frozen.half.bytes)
+    }
+
     /// Returns whether no entries wait for a flush.
     pub fn is_empty(&self) -> bool {
         self.active.is_empty() && self.frozen.is_none()

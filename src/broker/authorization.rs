@@ -13,7 +13,7 @@ use super::transaction::coordinators_topic;
 use crate::access::{
     Acl, Attempt, ClusterKey, Denied, Gate, Grants, Operation, Principal, Resource, Right, decide,
 };
-use crate::domain::TopicName;
+use crate::domain::{Priority, TopicName};
 use crate::metadata::{Expect, Metadata, MetadataError};
 use crate::runtime::{Runtime, ShutdownSignal};
 
@@ -33,7 +33,10 @@ async fn cluster_key(runtime: &Runtime, metadata: &Metadata) -> ClusterKey {
             },
             Ok(None) => {
                 let value = Bytes::copy_from_slice(&secret);
-                match metadata.put(CLUSTER_KEY, value, Expect::Absent, None).await {
+                match metadata
+                    .put_with(Priority::Critical, CLUSTER_KEY, value, Expect::Absent)
+                    .await
+                {
                     // Read again: another broker may have been faster.
                     Ok(_) | Err(MetadataError::VersionMismatch { .. }) => continue,
                     Err(error) => tracing::debug!(%error, "cluster key not created; will retry"),

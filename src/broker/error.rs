@@ -2,7 +2,7 @@
 
 use super::managed_ledger::ManagedLedgerError;
 use super::quota::Limited;
-use crate::domain::{NamespaceName, TopicName};
+use crate::domain::{NamespaceName, StorageFull, TopicName};
 use crate::metadata::MetadataError;
 
 /// The reason the broker refused a request.
@@ -78,11 +78,13 @@ pub enum BrokerError {
     Metadata(String),
     #[error("storage: {0}")]
     Storage(String),
+    #[error(transparent)]
+    Full(#[from] StorageFull),
 }
 
 impl From<MetadataError> for BrokerError {
     fn from(error: MetadataError) -> Self {
-        Self::Metadata(error.to_string())
+        ManagedLedgerError::from(error).into()
     }
 }
 
@@ -94,6 +96,7 @@ impl From<ManagedLedgerError> for BrokerError {
             }
             ManagedLedgerError::Metadata(reason) => Self::Metadata(reason),
             ManagedLedgerError::Storage(reason) => Self::Storage(reason),
+            ManagedLedgerError::Full(full) => Self::Full(full),
             ManagedLedgerError::NotFound => {
                 Self::Storage("nothing is stored under this name".to_owned())
             }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use serde::{Serialize, Serializer};
 
-use crate::domain::{EntryAttributes, Instant, Position, WallTime};
+use crate::domain::{EntryAttributes, Instant, Position, StorageFull, WallTime};
 use crate::listed_enum;
 
 /// The client connection, for statistics.
@@ -136,8 +136,10 @@ pub enum PublishError {
     /// The topic's queue is full. Not stored; the client may retry later.
     #[error("too many messages are pending on the topic")]
     TooManyPending,
-    /// Storage has accepted nothing for a while, for example because disks are full. Not stored; the
-    /// client may retry later.
+    /// Not stored, and no message will be until space is freed.
+    #[error(transparent)]
+    Full(StorageFull),
+    /// Storage has accepted nothing for a while. Not stored; the client may retry later.
     #[error("storage accepts no messages at the moment")]
     StorageUnavailable,
     /// The expected sequence number is not the next one. Not stored.

@@ -27,6 +27,7 @@ mod producer_state;
 mod quota;
 mod rate_limit;
 mod readiness;
+mod reserve;
 mod schema;
 mod service;
 pub mod share;

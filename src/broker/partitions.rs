@@ -7,7 +7,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::error::BrokerError;
-use crate::domain::{Domain, NamespaceName, TopicName};
+use super::reserve::priority_of;
+use crate::domain::{Domain, NamespaceName, Priority, TopicName};
 use crate::metadata::{Expect, Metadata, MetadataError, Pages};
 use crate::runtime::Random;
 
@@ -91,7 +92,8 @@ impl Partitions {
         };
         let value = serde_json::to_vec(&record)
             .map_err(|error| BrokerError::Metadata(format!("record of {name}: {error}")))?;
-        match self.metadata.put(&key(name), Bytes::from(value), Expect::Absent, None).await {
+        let (priority, value) = (priority_of(name), Bytes::from(value));
+        match self.metadata.put_with(priority, &key(name), value, Expect::Absent).await {
             Ok(_) => Ok(()),
             Err(MetadataError::VersionMismatch { .. }) => {
                 Err(BrokerError::TopicExists(name.clone()))
@@ -127,7 +129,8 @@ impl Partitions {
         let value = serde_json::to_vec(&record)
             .map_err(|error| BrokerError::Metadata(format!("record of {name}: {error}")))?;
         let expect = Expect::Version(found.version);
-        match self.metadata.put(&key(name), Bytes::from(value), expect, None).await {
+        // The record grows by a few bytes at most, and a deletion begins by marking it.
+        match self.metadata.put_with(Priority::Critical, &key(name), value.into(), expect).await {
             Ok(_) => Ok(()),
             Err(MetadataError::VersionMismatch { .. }) => Err(changed()),
             Err(error) => Err(error.into()),

@@ -15,6 +15,7 @@ use super::ownership::{BrokerAddresses, BrokerRecord, Bundle, Lookup, Ownership,
 use super::partitions::{PARTITIONS_MAX, Partitions};
 use super::policies::{PolicyLevel, PolicyStore};
 use super::quota::{Creating, Quotas};
+use super::reserve::check_new_topic;
 use super::schema::{SchemaRegistry, SchemaRules};
 use super::sleepers;
 use super::tenants::{TenantRecords, tenant_records};
@@ -24,7 +25,7 @@ use super::topic_page::BundleOwners;
 use super::topic_registry::TopicRegistry;
 use super::traffic::TrafficSample;
 use super::transaction::{Coordinators, coordinators_topic, is_internal};
-use crate::domain::{Domain, NamespaceName, TopicName};
+use crate::domain::{Domain, NamespaceName, Priority, TopicName};
 use crate::ledger::LedgerClient;
 use crate::metadata::{Metadata, MetadataError, Pages};
 use crate::runtime::{Runtime, Shutdown};
@@ -256,6 +257,7 @@ impl Broker {
         namespace: &NamespaceName,
         more: u32,
     ) -> Result<Option<Creating>, BrokerError> {
+        check_new_topic(&self.served.context().ledgers, &self.config, Priority::Normal)?;
         let tenant = self.quotas.of(&namespace.tenant);
         let limit = self.policies.of_namespace(namespace).topics_max.filter(|limit| *limit > 0);
         if limit.is_none() && tenant.quota().topics.is_none() {
@@ -457,7 +459,7 @@ impl Broker {
                 topic.check_unused(force).await?;
                 // Deleted schemas can still be read. They are removed after the last message.
                 let schemas = match name.partition() {
-                    None => self.schemas.delete(name).await?,
+                    None => self.schemas.delete_all(name).await?,
                     Some(_) => None,
                 };
                 topic.delete(force).await?;
@@ -499,7 +501,7 @@ impl Broker {
             }
         }
         self.partitions.delete(name).await?;
-        let schemas = self.schemas.delete(name).await?;
+        let schemas = self.schemas.delete_all(name).await?;
         for partition in partitions {
             partition.delete(force).await?;
         }

@@ -16,7 +16,7 @@ use super::ownership::depose_owners;
 use super::policies::{Policies, PolicyLevel};
 use super::quota::{Quotas, TenantQuota};
 use super::service::Broker;
-use crate::domain::NamespaceName;
+use crate::domain::{NamespaceName, Priority};
 use crate::metadata::{Expect, MetadataError, Pages};
 
 const PREFIX: &str = "/tenants/";
@@ -258,7 +258,7 @@ impl Broker {
         self.ownership.namespaces.create(name, bundles).await
     }
 
-    /// Deletes a namespace without topics, with its policies and ACLs.
+    /// Deletes a namespace without topics, with its policies, its ACLs and the schemas that are left.
     pub async fn delete_namespace(&self, name: &NamespaceName) -> Result<(), BrokerError> {
         let (division, version) = self.ownership.namespaces.read(name).await?;
         let in_use = || BrokerError::NotEmpty(format!("Cannot delete non empty namespace {name}"));
@@ -270,11 +270,12 @@ impl Broker {
             self.ownership.namespaces.delete(name, version).await?;
             // A topic created at the same time keeps its namespace.
             if !self.topics(name).await?.is_empty() {
-                self.ownership.namespaces.create_as(name, &division).await?;
+                self.ownership.namespaces.create_as(name, &division, Priority::Critical).await?;
                 return Err(in_use());
             }
             depose_owners(&self.metadata, name).await?;
         }
+        self.schemas().purge_namespace(name).await?;
         self.change_access(AccessKey::Acls(Some(name)), &mut |record| record.acls.clear()).await?;
         self.policies.delete(&PolicyLevel::Namespace(name.clone())).await
     }

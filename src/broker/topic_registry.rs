@@ -83,6 +83,7 @@ impl TopicRegistry {
                 ledgers: context.ledgers.clone(),
                 config: Arc::clone(&context.config),
                 awake: Arc::default(),
+                copying: Arc::default(),
             },
             context: Arc::new(context),
             state: Mutex::default(),

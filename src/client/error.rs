@@ -46,6 +46,14 @@ impl ClientError {
         ) && !self.needs_encryption()
     }
 
+    /// Returns whether a quota is exceeded or storage is full.
+    pub const fn is_over_quota(&self) -> bool {
+        matches!(
+            self,
+            Self::Refused { code: ServerError::ProducerBlockedQuotaExceededException, .. }
+        )
+    }
+
     /// Returns whether a retry may succeed.
     pub fn is_transient(&self) -> bool {
         match self {

@@ -1,7 +1,7 @@
 //! Requests to a bookie and their answers, shared by bookies, the protocol between nodes, and the
 //! ledger client. Rules: `docs/internals/ledger_protocol.md`.
 
-use super::{BookieId, CreatorToken, Entry, EntryId, LedgerId};
+use super::{BookieId, CreatorToken, Entry, EntryId, LedgerId, Priority};
 
 /// Entries of one ledger, sent to one bookie together. They need not be contiguous (striping).
 #[derive(Clone, Debug)]
@@ -12,6 +12,8 @@ pub struct AddBatch {
     pub creator: CreatorToken,
     /// Set for recovery and repair adds, which a fence does not refuse.
     pub recovery: bool,
+    /// The claim to the reserve of a full bookie.
+    pub priority: Priority,
     /// The entries in id order, already sealed.
     pub entries: Vec<Entry>,
 }

@@ -40,6 +40,11 @@ impl NamespaceName {
         Self { tenant: "public".to_owned(), namespace: "default".to_owned() }
     }
 
+    /// Returns whether this is the namespace of the topics that brokers need themselves.
+    pub fn is_system(&self) -> bool {
+        self.tenant == "pulsar" && self.namespace == "system"
+    }
+
     pub fn parse(text: &str) -> Result<Self, TopicNameError> {
         let (tenant, namespace) = text
             .split_once('/')

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 
 use crate::domain::{
     AddBatch, AddSink, BookieId, CreatorToken, Entry, EntryId, LastAddConfirmed, LedgerId, Rack,
-    ReadError, ReadRequest,
+    ReadError, ReadRequest, Space,
 };
 
 /// A bookie, in this process or on another node. Callers set their own deadlines.
@@ -66,6 +66,11 @@ pub trait BookiePool: Send + Sync {
     /// Returns false if a bookie did not answer this node's last probe. Only a hint.
     fn is_reachable(&self, _id: BookieId) -> bool {
         true
+    }
+
+    /// Returns the bookies that are not writable only because their disks are full, with the space left.
+    fn full(&self) -> Vec<(BookieId, Space)> {
+        Vec::new()
     }
     /// Returns the failure domain of a bookie; the unnamed rack if none is configured.
     fn rack(&self, _id: BookieId) -> Rack {

@@ -11,11 +11,12 @@ use super::ensemble::Spread;
 use super::records::Records;
 use super::recovery::{Recoverer, recover};
 use super::repair::Reporter;
+use super::reserve::{Need, WithReserve};
 use super::{
     BookiePool, ClosedLedger, CreateError, DeleteError, LedgerConfig, LedgerReadError,
     LedgerReader, LedgerRecord, LedgerWriter, Quorum, RecoveryError, WriterEvents, writer,
 };
-use crate::domain::{EntryId, LedgerId, ReadError};
+use crate::domain::{EntryId, LedgerId, Priority, ReadError, Space, StorageFull};
 use crate::metadata::{Metadata, MetadataError};
 use crate::reached;
 use crate::runtime::{Random, Runtime};
@@ -24,6 +25,8 @@ use crate::runtime::{Random, Runtime};
 #[derive(Clone)]
 pub struct LedgerClient {
     inner: Arc<Inner>,
+    /// The priority of the ledgers that it creates.
+    priority: Priority,
 }
 
 struct Inner {
@@ -60,7 +63,7 @@ impl LedgerClient {
         let records = Records::new(metadata);
         let timers = writer::Timers::start(&runtime);
         let inner = Inner { runtime, records, bookies, config, random, timers, reporter };
-        Self { inner: Arc::new(inner) }
+        Self { inner: Arc::new(inner), priority: Priority::Normal }
     }
 
     /// Counts the bookies. Contacts nobody.
@@ -74,6 +77,25 @@ impl LedgerClient {
             reachable: reachable(&registered),
             writable: reachable(&bookies.writable()),
         }
+    }
+
+    /// Returns a client whose new ledgers may use the reserves of full bookies and of the metadata store.
+    pub fn with_priority(&self, priority: Priority) -> Self {
+        Self { priority, ..self.clone() }
+    }
+
+    /// Returns the space that bookies have for a ledger with this replication, as they have registered it.
+    pub fn space(&self, quorum: Quorum) -> Space {
+        Need::of(quorum, &self.inner.config).space(self.inner.bookies.as_ref())
+    }
+
+    pub fn has_full_bookie(&self) -> bool {
+        !self.inner.bookies.full().is_empty()
+    }
+
+    /// Fails if bookies are too full for entries of this priority.
+    pub fn check_space(&self, quorum: Quorum, priority: Priority) -> Result<(), StorageFull> {
+        self.space(quorum).accepts(priority).then_some(()).ok_or(StorageFull::Bookies)
     }
 
     /// Creates a ledger, with an id from the cluster-wide counter `/ledger-id`, and its writer.
@@ -112,7 +134,10 @@ impl LedgerClient {
     ) -> Result<LedgerWriter, CreateError> {
         let Inner { runtime, records, bookies, config, random, timers, reporter } = &*self.inner;
         let spread = Spread { quorum, racks_min: config.racks_min };
-        let pool = bookies.as_ref();
+        let (need, priority) = (Need::of(quorum, config), self.priority);
+        self.check_space(quorum, priority)?;
+        let pool = &WithReserve { pool: Arc::clone(bookies), need, priority };
+        let records = &records.creating_with(priority);
         let record = create_record(records, pool, random, spread, purpose, reserved).await?;
         let ensemble = record.fragments.iter().flat_map(|fragment| &fragment.ensemble);
         for vacancy in ensemble.filter(|bookie| bookie.is_vacancy()) {
@@ -120,7 +145,9 @@ impl LedgerClient {
             reporter.report(record.ledger, *vacancy, EntryId::FIRST);
         }
         let services = writer::Services { runtime, records, bookies, config, timers, reporter };
-        Ok(writer::start(&services, &record, events))
+        let writer = writer::start(&services, &record, events);
+        writer.set_priority(priority);
+        Ok(writer)
     }
 
     /// Returns the ledger's record, `None` if the ledger does not exist.

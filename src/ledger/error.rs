@@ -1,6 +1,6 @@
 //! Errors of the ledger client.
 
-use crate::domain::{EntryId, LedgerId, ReadError};
+use crate::domain::{EntryId, LedgerId, ReadError, StorageFull};
 use crate::metadata::MetadataError;
 
 /// A ledger could not be created.
@@ -19,9 +19,20 @@ pub enum CreateError {
         /// Racks required in every write set.
         needed: u32,
     },
+    #[error(transparent)]
+    Full(#[from] StorageFull),
     /// The metadata store failed. A record without entries may exist.
     #[error(transparent)]
-    Metadata(#[from] MetadataError),
+    Metadata(MetadataError),
+}
+
+impl From<MetadataError> for CreateError {
+    fn from(error: MetadataError) -> Self {
+        match error {
+            MetadataError::Full => Self::Full(StorageFull::Metadata),
+            error => Self::Metadata(error),
+        }
+    }
 }
 
 /// `append` was refused; no payload was taken.

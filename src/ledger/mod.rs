@@ -15,6 +15,7 @@ mod records;
 pub mod recovery;
 mod remote_bookie;
 pub mod repair;
+mod reserve;
 pub mod writer;
 
 pub use bookie_client::{BookieClient, BookiePool};

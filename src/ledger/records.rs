@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::LedgerRecord;
-use crate::domain::LedgerId;
+use crate::domain::{LedgerId, Priority};
 use crate::invariant;
 use crate::metadata::{Expect, Metadata, MetadataError, RestoreRecord, Revision};
 
@@ -30,11 +30,17 @@ pub(super) enum Swap {
 #[derive(Clone)]
 pub(super) struct Records {
     metadata: Metadata,
+    /// The priority of new records. Changes are critical: they close, recover and repair ledgers.
+    creation: Priority,
 }
 
 impl Records {
     pub(super) fn new(metadata: Metadata) -> Self {
-        Self { metadata }
+        Self { metadata, creation: Priority::Normal }
+    }
+
+    pub(super) fn creating_with(&self, creation: Priority) -> Self {
+        Self { creation, ..self.clone() }
     }
 
     /// Returns the current record, `None` if the ledger does not exist. A malformed record is an
@@ -104,6 +110,8 @@ impl Records {
         invariant!(checked.is_ok(), "record of ledger {}: {checked:?}", record.ledger);
         let value = serde_json::to_vec(record)
             .map_err(|error| MetadataError::Refused(format!("record does not encode: {error}")))?;
-        self.metadata.put(&LedgerRecord::key(record.ledger), Bytes::from(value), expect, None).await
+        let priority = if expect == Expect::Absent { self.creation } else { Priority::Critical };
+        let key = LedgerRecord::key(record.ledger);
+        self.metadata.put_with(priority, &key, Bytes::from(value), expect).await
     }
 }

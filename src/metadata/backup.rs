@@ -13,7 +13,7 @@ use prost::Message;
 
 use super::store::Store;
 use super::{Expect, Metadata, MetadataError, ReplicatedMetadata, cluster_id};
-use crate::domain::{MEBIBYTE, WallTime};
+use crate::domain::{MEBIBYTE, Priority, WallTime};
 use crate::reached;
 use crate::rpc::generated::metadata_files as wire;
 use crate::rpc::generated::metadata_files::backup_part::Part;
@@ -91,7 +91,7 @@ pub async fn back_up(
     let cluster = cluster_id(metadata, &runtime.random.fork("cluster id")).await?;
     let now = runtime.clock.wall();
     let value = Bytes::from(now.0.to_string());
-    let revision = metadata.put(LAST_KEY, value, Expect::Any, None).await?;
+    let revision = metadata.put_with(Priority::Critical, LAST_KEY, value, Expect::Any).await?;
     reached!("metadata: a backup was made");
     Ok(Box::new(encode(member.state_after(revision).await?, cluster, now)))
 }

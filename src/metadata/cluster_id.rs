@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::{Expect, Metadata, MetadataError};
+use crate::domain::Priority;
 use crate::runtime::Random;
 
 const KEY: &str = "/cluster-id";
@@ -14,7 +15,7 @@ pub async fn cluster_id(metadata: &Metadata, random: &Random) -> Result<String, 
             return Ok(String::from_utf8_lossy(&found.value).into_owned());
         }
         let drawn = Bytes::from(format!("{:016x}", random.next()));
-        match metadata.put(KEY, drawn, Expect::Absent, None).await {
+        match metadata.put_with(Priority::Critical, KEY, drawn, Expect::Absent).await {
             Ok(_) | Err(MetadataError::VersionMismatch { .. }) => {}
             Err(error) => return Err(error),
         }

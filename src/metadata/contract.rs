@@ -6,6 +6,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 
+use crate::domain::{Priority, StorageFull};
+
 /// A position in the store's single history of changes. Every change has a revision of its own.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Revision(pub u64);
@@ -50,6 +52,9 @@ pub enum MetadataError {
     /// The request exceeds a limit; nothing was changed.
     #[error("refused: {0}")]
     Refused(String),
+    /// The put would grow a store that is full for its priority; nothing was changed.
+    #[error("{}", StorageFull::Metadata)]
+    Full,
     /// The store could not be reached; nothing was changed.
     #[error("metadata is unavailable: {0}")]
     Unavailable(String),
@@ -118,7 +123,7 @@ pub trait MetadataClient: Send + Sync {
         limit: usize,
     ) -> Result<Vec<(String, Versioned)>, MetadataError>;
     /// Sets a key if the condition holds and returns its new version. With a session, the key is
-    /// removed when the session ends.
+    /// removed when the session ends, and may use the whole reserve of a full store.
     async fn put(
         &self,
         key: &str,
@@ -126,6 +131,17 @@ pub trait MetadataClient: Send + Sync {
         expect: Expect,
         session: Option<SessionId>,
     ) -> Result<Revision, MetadataError>;
+    /// Sets a key without a session, like [`Self::put`], but with a claim to the reserve of a full store. A
+    /// store without a size limit ignores the priority.
+    async fn put_with(
+        &self,
+        _priority: Priority,
+        key: &str,
+        value: Bytes,
+        expect: Expect,
+    ) -> Result<Revision, MetadataError> {
+        self.put(key, value, expect, None).await
+    }
     /// Removes a key if the condition holds.
     async fn delete(&self, key: &str, expect: Expect) -> Result<(), MetadataError>;
     /// Increments a counter and returns the new value, starting at 1. Never returns a value twice,

@@ -13,7 +13,7 @@ use super::backup::{BackupError, BackupInfo, read};
 use super::durable::{prepare_folder, write_restored};
 use super::store::Command;
 use super::{Expect, Metadata, MetadataError, ReplicatedConfig, Revision};
-use crate::domain::WallTime;
+use crate::domain::{Priority, WallTime};
 use crate::runtime::{Disk, DiskError};
 
 /// The trace of a restore, in JSON. It is kept for ever, because records may be older than what bookies know.
@@ -60,7 +60,10 @@ impl RestoreRecord {
             return Err(MetadataError::Refused("metadata was never restored".to_owned()));
         };
         record.discarded = true;
-        metadata.put(Self::KEY, record.encode()?, Expect::Version(version), None).await.map(drop)
+        metadata
+            .put_with(Priority::Critical, Self::KEY, record.encode()?, Expect::Version(version))
+            .await
+            .map(drop)
     }
 
     fn encode(&self) -> Result<Bytes, MetadataError> {
@@ -120,7 +123,8 @@ pub async fn restore(disk: &Disk, data: &Path, backup: &Path) -> Result<BackupIn
         numbers,
     };
     let (key, value) = (RestoreRecord::KEY.to_owned(), record.encode()?);
-    let put = Command::Put { key, value, expect: Expect::Any, session: None };
+    let put =
+        Command::Put { key, value, expect: Expect::Any, session: None, store_bytes_max: u64::MAX };
     store.apply(&put).result?;
     prepare_folder(disk, &directory).await?;
     write_restored(disk, &directory, &store.to_snapshot()).await?;

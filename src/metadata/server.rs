@@ -8,6 +8,7 @@ use super::replicated::StoreWatch;
 use super::store::{Command, Done, RequestId};
 use super::wire::{error_to_wire, event_to_wire, expect_from_wire, pair_to_wire};
 use super::{MetadataClient, MetadataError, ReplicatedMetadata, Revision, SessionId, WatchEvent};
+use crate::domain::Priority;
 use crate::rpc::generated::metadata as wire;
 use crate::rpc::generated::metadata::metadata_server;
 use crate::rpc::{MESSAGE_BYTES, MESSAGE_BYTES_MAX};
@@ -136,7 +137,9 @@ impl metadata_server::Metadata for MetadataService {
             Ok(expect) => expect,
             Err(error) => return answer(Err(error)),
         };
-        self.change(put.id, Command::Put { key: put.key, value: put.value, expect, session }).await
+        let priority = Priority::of_number(put.priority);
+        let command = self.metadata.put_command(priority, put.key, put.value, expect, session);
+        self.change(put.id, command).await
     }
 
     async fn delete(

@@ -72,6 +72,7 @@ pub(super) fn error_to_wire(error: MetadataError) -> wire::Failure {
         }
         MetadataError::SessionExpired => Kind::SessionExpired(true),
         MetadataError::Refused(reason) => Kind::Refused(reason),
+        MetadataError::Full => Kind::Full(true),
         MetadataError::Unavailable(reason) => Kind::Unavailable(reason),
         MetadataError::OutcomeUnknown(reason) => Kind::OutcomeUnknown(reason),
         MetadataError::ClientForgotten => Kind::ClientForgotten(true),
@@ -92,6 +93,7 @@ pub(super) fn check_failure(failure: Option<wire::Failure>) -> Result<(), Metada
         },
         Some(Kind::SessionExpired(_)) => MetadataError::SessionExpired,
         Some(Kind::Refused(reason)) => MetadataError::Refused(reason),
+        Some(Kind::Full(_)) => MetadataError::Full,
         Some(Kind::Unavailable(reason)) => MetadataError::Unavailable(reason),
         Some(Kind::OutcomeUnknown(reason)) => MetadataError::OutcomeUnknown(reason),
         Some(Kind::ClientForgotten(_)) => MetadataError::ClientForgotten,
@@ -121,6 +123,7 @@ mod tests {
             MetadataError::NotLeader { leader: Some("a:1".to_owned()) },
             MetadataError::NotLeader { leader: None },
             MetadataError::ClientForgotten,
+            MetadataError::Full,
         ] {
             assert_eq!(check_failure(Some(error_to_wire(error.clone()))), Err(error));
         }

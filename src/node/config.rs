@@ -15,6 +15,7 @@ use crate::frontend::kafka::KafkaConfig;
 use crate::frontend::pulsar::PulsarConfig;
 use crate::ledger::repair::RepairConfig;
 use crate::ledger::{ENSEMBLE_MAX, LedgerConfig, Quorum};
+use crate::metadata::store::STORE_BYTES_MAX;
 use crate::metadata::{MemberLimits, Observer, consensus};
 use crate::runtime::is_loopback;
 use crate::settings;
@@ -122,6 +123,10 @@ settings! {
         /// Founding members of the metadata group as "id@host:port". Use the same list on each of
         /// them. Empty: this node joins an existing group.
         pub founders: Vec<String> = Vec::new(),
+        /// Size of the metadata store from which new topics, subscriptions, schemas and ledgers are refused.
+        /// A quarter more is reserved for cursors, ownership and deletions. Use the same value on every member.
+        #[allowed(1 << 20..=768 << 20)]
+        pub store_bytes_max: u64 = STORE_BYTES_MAX,
         #[internal]
         pub limits: MemberLimits = MemberLimits::default(),
         #[internal]

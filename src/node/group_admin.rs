@@ -81,6 +81,8 @@ impl GroupAdmin for OwnGroup {
             term: status.term,
             committed: status.commit,
             last: status.last,
+            bytes: status.store_bytes,
+            limit: status.capacity.0,
             members: membership.members().into_iter().map(row).collect(),
         }
     }

@@ -8,6 +8,7 @@ use super::bookie_registry::RegisteredBookies;
 use super::restart::{Parts, RestartCheck};
 use crate::bookie::Bookie;
 use crate::broker::Broker;
+use crate::broker::ownership::Unavailable;
 use crate::frontend::admin::Health;
 use crate::invariant;
 use crate::runtime::{Mutex, MutexGuard};
@@ -80,6 +81,12 @@ impl Health for NodeHealth {
             0 => Ok(()),
             topics => Err(format!("storage accepts no messages of {topics} topics")),
         }
+    }
+
+    fn is_read_only(&self) -> bool {
+        let is_running = self.reason().is_none();
+        let available = self.broker.get().map(Broker::check_available);
+        is_running && matches!(available, Some(Err(Unavailable::TooFewWritable { .. })))
     }
 
     async fn safe_to_restart(&self) -> Result<(), String> {

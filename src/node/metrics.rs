@@ -73,6 +73,8 @@ impl MetricSource for MemberMetrics {
         vec![
             Sample::plain(&metrics::METADATA_LEADER, leads),
             Sample::plain(&metrics::METADATA_COMMITTED, status.commit as f64),
+            Sample::plain(&metrics::METADATA_BYTES, status.store_bytes as f64),
+            Sample::plain(&metrics::METADATA_BYTES_LIMIT, status.capacity.0 as f64),
         ]
     }
 }

@@ -8,7 +8,9 @@ use async_trait::async_trait;
 use bytes::Bytes;
 
 use super::{NodeConfig, NodeError};
+use crate::domain::Priority;
 use crate::metadata::consensus::{MemberId, Membership};
+use crate::metadata::store::Capacity;
 use crate::metadata::{
     Expect, MembersService, Metadata, MetadataClient, MetadataError, MetadataService,
     RemoteMetadata, RemoteMetadataConfig, ReplicatedConfig, ReplicatedMetadata, Revision,
@@ -30,7 +32,7 @@ pub(super) async fn start_member(
     config: &NodeConfig,
     address: Option<&str>,
 ) -> Result<(Metadata, ReplicatedMetadata), NodeError> {
-    let member_config = match config.metadata.member {
+    let mut member_config = match config.metadata.member {
         0 => {
             let mut alone = ReplicatedConfig::alone(&config.data);
             for own in alone.founders.addresses.values_mut() {
@@ -40,6 +42,7 @@ pub(super) async fn start_member(
         }
         id => member_config(config, MemberId(id))?,
     };
+    member_config.capacity = Capacity(config.metadata.store_bytes_max);
     let founders = member_config.founders.addresses.values();
     let mut addresses: Vec<String> =
         founders.filter(|address| !address.is_empty()).cloned().collect();
@@ -122,6 +125,16 @@ impl MetadataClient for OwnMetadata {
         session: Option<SessionId>,
     ) -> Result<Revision, MetadataError> {
         call!(self, put(key, value.clone(), expect, session))
+    }
+
+    async fn put_with(
+        &self,
+        priority: Priority,
+        key: &str,
+        value: Bytes,
+        expect: Expect,
+    ) -> Result<Revision, MetadataError> {
+        call!(self, put_with(priority, key, value.clone(), expect))
     }
 
     async fn delete(&self, key: &str, expect: Expect) -> Result<(), MetadataError> {

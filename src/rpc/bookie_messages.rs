@@ -3,7 +3,7 @@
 use super::generated::bookie as wire;
 use crate::domain::{
     AddBatch, AddError, BookieId, CreatorToken, Entry, EntryId, LastAddConfirmed, LedgerId,
-    ReadError, ReadRequest,
+    Priority, ReadError, ReadRequest,
 };
 
 pub fn entry_to_wire(entry: Entry) -> wire::Entry {
@@ -33,6 +33,7 @@ pub fn batch_to_wire(number: u64, batch: AddBatch) -> wire::AddBatch {
         ledger: batch.ledger.0,
         creator: batch.creator.0,
         recovery: batch.recovery,
+        priority: batch.priority.number().into(),
         entries: batch.entries.into_iter().map(entry_to_wire).collect(),
     }
 }
@@ -41,7 +42,8 @@ pub fn batch_from_wire(batch: wire::AddBatch) -> (u64, AddBatch) {
     let ledger = LedgerId(batch.ledger);
     let entries = batch.entries.into_iter().map(|entry| entry_from_wire(ledger, entry)).collect();
     let creator = CreatorToken(batch.creator);
-    (batch.number, AddBatch { ledger, creator, recovery: batch.recovery, entries })
+    let priority = Priority::of_number(batch.priority);
+    (batch.number, AddBatch { ledger, creator, recovery: batch.recovery, priority, entries })
 }
 
 pub fn add_result_to_wire(number: u64, result: Result<(), AddError>) -> wire::AddAnswer {

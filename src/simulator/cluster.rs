@@ -226,6 +226,11 @@ impl ClusterNode {
         &self.config.bookie
     }
 
+    /// Changes the configuration from the node's next start on.
+    pub fn configure(&mut self, change: impl FnOnce(&mut NodeConfig)) {
+        change(&mut self.config);
+    }
+
     /// Requests an orderly stop, as a signal would. The supervisor then restarts the node.
     pub fn stop_in_order(&self) {
         self.slot.lock().stop.trigger();

@@ -7,6 +7,7 @@ use std::sync::LazyLock;
 
 use super::availability_marks::AVAILABILITY_MARKS;
 use super::bundle_log_marks::BUNDLE_LOG_MARKS;
+use super::full_store_marks::FULL_STORE_MARKS;
 use super::kafka_marks::KAFKA_MARKS;
 
 #[derive(Clone, Debug)]
@@ -70,7 +71,7 @@ pub(super) const fn hard(why: &'static str, name: &'static str) -> ListedMark {
 
 /// The lists of marks, each sorted by name.
 pub const LISTS: &[&[ListedMark]] =
-    &[GENERAL_MARKS, AVAILABILITY_MARKS, BUNDLE_LOG_MARKS, KAFKA_MARKS];
+    &[GENERAL_MARKS, AVAILABILITY_MARKS, BUNDLE_LOG_MARKS, FULL_STORE_MARKS, KAFKA_MARKS];
 pub static MARKS: LazyLock<Vec<ListedMark>> = LazyLock::new(|| LISTS.concat());
 
 const GENERAL_MARKS: &[ListedMark] = &[
@@ -150,7 +151,6 @@ const GENERAL_MARKS: &[ListedMark] = &[
     seeds(40, "bookie: older run trimmed"),
     unit("promises::a_folder_without_its", "bookie: one cookie missing"),
     seeds(1_000, "bookie: read tried again"),
-    unit("faulty_disk::a_full_disk_takes", "bookie: recovery add while read-only"),
     unit("faulty_disk::runs_of_a_checkpoint", "bookie: run of an unfinished checkpoint dropped"),
     seeds(300, "bookie: stray ledger log removed"),
     unit("damage::a_bad_last_group", "bookie: sync marker written"),
@@ -390,7 +390,6 @@ const GENERAL_MARKS: &[ListedMark] = &[
     seeds(100, "metadata: the connection to the leader broke"),
     unit("restore_tests::founders_begin", "metadata: the old disk of a member came back"),
     unit("replicated::tests::a_new_address_is", "metadata: the only member changed its address"),
-    hard("as much data as the bound allows", "metadata: the store is full"),
     unit(
         "replicated::tests::a_migration_survives_a",
         "metadata: the store of a standalone node was migrated",

@@ -21,6 +21,7 @@ pub mod fault_kind;
 mod feature_clients;
 /// The recorded history of clients that use one feature each.
 pub mod feature_history;
+mod full_store_marks;
 /// The recorded history of clients that may publish at times only.
 pub mod guest_history;
 /// The recorded actions and observations of clients.

@@ -176,6 +176,8 @@ table! {
     REPAIR_FAILURES = counter("seawall_repair_attempts_failed", "Failed attempts to repair a ledger since start.");
     REPAIR_AUDITOR = gauge("seawall_auditor", "1 while this node is the auditor.");
     METADATA_LEADER = gauge("seawall_metadata_leader", "1 while this node leads the metadata group.");
+    METADATA_BYTES = gauge("seawall_metadata_store_bytes", "Size of the metadata store: its keys and values, and 128 bytes for each key.");
+    METADATA_BYTES_LIMIT = gauge("seawall_metadata_store_limit_bytes", "Size at which the metadata store is full and only its reserve is left.");
     METADATA_COMMITTED = gauge("seawall_metadata_committed", "Position of the last committed change in the log of the metadata group, as this member knows it.");
 }
 

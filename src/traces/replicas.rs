@@ -12,7 +12,7 @@ use super::tracer::{Tracer, text};
 use crate::broker::EntryHeader;
 use crate::domain::{
     AddAnswer, AddBatch, AddSink, BookieId, CreatorToken, Entry, EntryId, FormatLevel, Instant,
-    LastAddConfirmed, LedgerId, Rack, ReadError, ReadRequest,
+    LastAddConfirmed, LedgerId, Rack, ReadError, ReadRequest, Space,
 };
 use crate::ledger::{BookieClient, BookiePool};
 
@@ -37,6 +37,10 @@ impl BookiePool for TracedBookies {
 
     fn is_reachable(&self, id: BookieId) -> bool {
         self.bookies.is_reachable(id)
+    }
+
+    fn full(&self) -> Vec<(BookieId, Space)> {
+        self.bookies.full()
     }
 
     fn rack(&self, id: BookieId) -> Rack {

@@ -26,6 +26,22 @@ groups:
         annotations:
           summary: 'The metadata group of {{ $labels.cluster }} has no leader'
           runbook_url: '../alerts.md#seawallnometadataleader'
+      - alert: SeawallMetadataFilling
+        expr: 'max by (cluster) (seawall_metadata_store_bytes / seawall_metadata_store_limit_bytes) > 0.8'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The metadata store of {{ $labels.cluster }} has reached 80 % of its limit'
+          runbook_url: '../alerts.md#seawallmetadatafilling'
+      - alert: SeawallMetadataFull
+        expr: 'max by (cluster) (seawall_metadata_store_bytes / seawall_metadata_store_limit_bytes) > 0.999'
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'The metadata store of {{ $labels.cluster }} is full'
+          runbook_url: '../alerts.md#seawallmetadatafull'
       - alert: SeawallBookieReadOnly
         expr: 'seawall_bookie_read_only == 1'
         for: 5m

@@ -57,6 +57,36 @@ tests:
             exp_annotations:
               summary: 'The metadata group of c has no leader'
               runbook_url: '../alerts.md#seawallnometadataleader'
+  # The metadata store of c grows until it is full after 50 minutes; that of d stays half empty.
+  - interval: 1m
+    input_series:
+      - series: 'seawall_metadata_store_bytes{cluster="c", instance="a"}'
+        values: '500+10x60'
+      - series: 'seawall_metadata_store_limit_bytes{cluster="c", instance="a"}'
+        values: '1000x60'
+      - series: 'seawall_metadata_store_bytes{cluster="d", instance="b"}'
+        values: '500x60'
+      - series: 'seawall_metadata_store_limit_bytes{cluster="d", instance="b"}'
+        values: '1000x60'
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: SeawallMetadataFilling
+      - eval_time: 40m
+        alertname: SeawallMetadataFilling
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: c }
+            exp_annotations:
+              summary: 'The metadata store of c has reached 80 % of its limit'
+              runbook_url: '../alerts.md#seawallmetadatafilling'
+      - eval_time: 45m
+        alertname: SeawallMetadataFull
+      - eval_time: 55m
+        alertname: SeawallMetadataFull
+        exp_alerts:
+          - exp_labels: { severity: critical, cluster: c }
+            exp_annotations:
+              summary: 'The metadata store of c is full'
+              runbook_url: '../alerts.md#seawallmetadatafull'
   # The disk of a is full.
   - interval: 1m
     input_series:

@@ -240,6 +240,20 @@ impl EntryLogWriter {
         self.open.iter().flatten().any(|open| open.id == id)
     }
 
+    /// Appends no more to a log. Everything written to it is synced already.
+    pub fn close(&mut self, id: u64) {
+        for open in &mut self.open {
+            open.take_if(|open| open.id == id);
+        }
+    }
+
+    /// Lowers the valid length of a closed log. Returns false if it is not longer.
+    pub fn shorten(&mut self, id: u64, length: u64) -> bool {
+        invariant!(!self.is_current(id), "entry log {id:016x} is truncated while it is written");
+        let longer = self.extents.get_mut(&id).filter(|extent| **extent > length);
+        longer.map(|extent| *extent = length).is_some()
+    }
+
     /// Removes a log from the list of valid lengths.
     pub fn forget(&mut self, id: u64) {
         self.extents.remove(&id);

@@ -3,6 +3,7 @@
 use std::sync::atomic::AtomicBool;
 
 use super::*;
+use crate::domain::Priority;
 use crate::runtime::real::runtime;
 use crate::runtime::sim::{World, WorldSettings};
 use crate::runtime::{
@@ -260,7 +261,7 @@ async fn a_full_cache_holds_adds_back_and_lets_go_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_full_disk_takes_fences_and_recovery_adds_only() {
+async fn a_full_disk_takes_fences_and_adds_with_priority_only() {
     let (folder, faults) = faulty().await;
     let config = BookieConfig {
         free_space_low_bytes: 1000,
@@ -276,12 +277,12 @@ async fn a_full_disk_takes_fences_and_recovery_adds_only() {
         clock.sleep(Duration::from_millis(2)).await;
     }
     assert_eq!(add(&bookie, batch(1, 2..3, 10)).await, Err(AddError::ReadOnly));
-    add(&bookie, AddBatch { recovery: true, ..batch(1, 2..3, 10) }).await.unwrap();
+    add(&bookie, AddBatch { priority: Priority::High, ..batch(1, 2..3, 10) }).await.unwrap();
     bookie.last_add_confirmed(LedgerId(1), CREATOR, true).await.unwrap();
     faults.free_space.store(1100, Ordering::SeqCst);
     clock.sleep(Duration::from_millis(50)).await;
     assert!(bookie.stats().read_only, "hysteresis");
-    faults.free_space.store(1300, Ordering::SeqCst);
+    faults.free_space.store(1500, Ordering::SeqCst);
     while bookie.stats().read_only {
         clock.sleep(Duration::from_millis(2)).await;
     }

@@ -34,7 +34,7 @@ use tokio::sync::oneshot;
 use super::{Bookie, BookieConfig, BookieStartError, LedgerDirectory, LedgerPresence};
 use crate::domain::{
     AddAnswer, AddBatch, AddError, AddSink, BookieId, CreatorToken, Entry, EntryId, LedgerId,
-    ReadError, ReadRequest,
+    Priority, ReadError, ReadRequest,
 };
 use crate::runtime::{CreateMode, Mutex, OpenMode, Runtime};
 
@@ -184,6 +184,7 @@ fn batch(ledger: u64, entries: std::ops::Range<i64>, bytes: usize) -> AddBatch {
         ledger: LedgerId(ledger),
         creator: CREATOR,
         recovery: false,
+        priority: Priority::Normal,
         entries: entries.map(|entry| sealed(ledger, entry, bytes)).collect(),
     }
 }

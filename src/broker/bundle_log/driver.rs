@@ -3,6 +3,10 @@
 //!
 //! Continuing in a new segment must keep this order: decide the end of the last one, store the
 //! checkpoint in the next, name it in the record by compare-and-set, send changes.
+//!
+//! An entry that bookies refuse would hold back all later ones. So while they are full,
+//! the driver itself refuses the changes that may not use what is left, and sends the others with the
+//! lowest priority that is accepted.
 
 use std::convert::Infallible;
 use std::pin::pin;
@@ -15,10 +19,10 @@ use super::format::{Change, to_entries};
 use super::log::{BundleLog, Request, Waiter};
 use super::pipeline::Pipeline;
 use super::record::{self, LogRecord};
-use super::segment::{Segment, Services, failed};
+use super::segment::{Segment, Services, failed, own_priority};
 use crate::broker::managed_ledger::ManagedLedgerError;
 use crate::broker::managed_ledger::compare_and_set::{CasError, compare_and_set};
-use crate::domain::{EntryId, LedgerId};
+use crate::domain::{EntryId, LedgerId, Priority, Space, StorageFull};
 use crate::ledger::WriterEnd;
 use crate::metadata::Expect;
 use crate::runtime::Mailbox;
@@ -46,6 +50,8 @@ pub(super) struct Driver {
     /// An empty ledger for the next segment.
     next: Option<Segment>,
     failures: u32,
+    /// The space of bookies as last seen. While there is enough, a failed writer is the sign to look again.
+    space: Space,
 }
 
 impl Driver {
@@ -54,7 +60,16 @@ impl Driver {
         requests: Mailbox<Request>,
         expect: Expect,
     ) -> Self {
-        Self { log, requests, pipeline: Pipeline::new(), expect, room: 0, next: None, failures: 0 }
+        Self {
+            log,
+            requests,
+            pipeline: Pipeline::new(),
+            expect,
+            room: 0,
+            next: None,
+            failures: 0,
+            space: Space::Enough,
+        }
     }
 
     /// Writes until the log ends. The outcome of what is pending then is unknown.
@@ -111,7 +126,13 @@ impl Driver {
         let log = Arc::clone(&self.log);
         let mut creating = pin!(async {
             loop {
-                match Segment::create(&log.services, &log.bundle).await {
+                match Segment::create(
+                    &log.services,
+                    &log.bundle,
+                    own_priority(log.services.space()),
+                )
+                .await
+                {
                     Ok(next) => return next,
                     Err(_) => log.services.runtime.clock.sleep(PAUSE_MAX).await,
                 }
@@ -121,6 +142,9 @@ impl Driver {
         let (mut ageing, mut is_aged) = (clock.sleep(log.services.config.trim_interval), false);
         loop {
             self.accept();
+            if self.space.is_full() {
+                self.follow_space(segment);
+            }
             // Read before sending: a confirmation after a refusal must cause another turn.
             let confirmed = segment.writer.last_add_confirmed();
             if self.next.is_none() {
@@ -153,13 +177,31 @@ impl Driver {
                     holder.is_current.store(false, Ordering::Release);
                 }
             }
+            if change.as_ref().is_some_and(|change| follows_refused(change, &waiter)) {
+                continue;
+            }
             self.pipeline.push(change, waiter);
         }
     }
 
+    /// Refuses the unsent changes for which bookies have no space, and gives the others a priority that they
+    /// accept.
+    fn follow_space(&mut self, segment: &Segment) {
+        let space = self.log.services.space();
+        self.pipeline.refuse(|change, waiter| {
+            let is_refused = !space.accepts(waiter.priority) || follows_refused(change, waiter);
+            if is_refused {
+                refuse(change, waiter);
+            }
+            is_refused
+        });
+        segment.writer.set_priority(space.priority_min().unwrap_or(Priority::Critical));
+        self.space = space;
+    }
+
     /// Applies and answers the changes up to an entry.
     fn settle(&mut self, stored: EntryId) {
-        while let Some((change, Waiter { holder, reply })) = self.pipeline.take(stored) {
+        while let Some((change, Waiter { holder, reply, .. })) = self.pipeline.take(stored) {
             if let Some(change) = change {
                 self.failures = 0;
                 let has_effect = self.log.table.lock().apply(&change);
@@ -172,7 +214,7 @@ impl Driver {
                 }
             }
             if let Some(reply) = reply {
-                let _ = reply.send(());
+                let _ = reply.send(Ok(()));
             }
         }
     }
@@ -203,7 +245,7 @@ impl Driver {
         let BundleLog { services, bundle, generation, owner, table, writer, .. } = &*self.log;
         let segment = match self.next.take() {
             Some(next) => next,
-            None => Segment::create(services, bundle).await?,
+            None => Segment::create(services, bundle, Priority::Critical).await?,
         };
         let (ledger, config) = (segment.writer.ledger(), &services.config.sharing);
         let entries = checkpoint(&table.lock(), config.log_entry_bytes);
@@ -232,7 +274,29 @@ impl Driver {
         *writer.lock() = Some(Arc::clone(&segment.writer));
         self.pipeline.continue_at(EntryId(entries.len() as i64));
         self.room = config.segment_weight.max(CHECKPOINT_FACTOR * bytes);
+        self.follow_space(&segment);
         Ok(segment)
+    }
+}
+
+/// Returns whether a change continues a virtual ledger of which earlier entries were refused.
+fn follows_refused(change: &Change, waiter: &Waiter) -> bool {
+    let (Change::Append(run), Some(holder)) = (change, &waiter.holder) else { return false };
+    holder.refused_ledger.load(Ordering::Relaxed) == run.ledger
+}
+
+/// Answers a change that is not stored because bookies are full. Refused entries end their virtual ledger.
+fn refuse(change: &Change, waiter: &mut Waiter) {
+    reached!("bundle log: a change refused because bookies are full");
+    if let Some(reply) = waiter.reply.take() {
+        let _ = reply.send(Err(StorageFull::Bookies));
+    }
+    if let (Change::Append(run), Some(holder)) = (change, &waiter.holder)
+        && holder.refused_ledger.swap(run.ledger, Ordering::Relaxed) != run.ledger
+    {
+        let end = WriterEnd::NotEnoughBookies(StorageFull::Bookies.to_string());
+        // The topic decides the end of the ledger from the table.
+        holder.events.ended(LedgerId(run.ledger), EntryId::NONE, end);
     }
 }
 

@@ -6,19 +6,24 @@
 //!
 //! After a split, one heir has the segments of the source and lends them to the others. These copy all that
 //! they need and then settle; the lender deletes none of them before.
+//!
+//! While bookies are full, and for a while afterwards, collection is *urgent*: it runs every few seconds,
+//! copies segments with less garbage, and does not keep unused ones for backups of metadata.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 
 use super::format::{Change, Entries, ListedSegment, Moved, Place, Tenure};
 use super::log::BundleLog;
 use super::runs::Span;
+use super::segment::own_priority;
 use super::table::Table;
 use crate::broker::managed_ledger::ManagedLedgerError;
 use crate::broker::ownership::change_division;
-use crate::domain::{Instant, LedgerId};
+use crate::domain::{Instant, LedgerId, Priority, Space};
 use crate::{in_state, reached};
 
 /// The weight copied in one round, in full segments.
@@ -29,6 +34,13 @@ const SMALL_PART: u64 = 8;
 const SMALL_MAX: usize = 8;
 /// Copies under way at the same time.
 const COPIES_MAX: usize = 32;
+/// The pause between urgent rounds. Bookies free the space of deleted segments about as often.
+const URGENT_PAUSE: Duration = Duration::from_secs(2);
+/// The time for which collection stays urgent after bookies were full: they take messages again as soon as
+/// they have a little space.
+const URGENT_TIME: Duration = Duration::from_secs(300);
+/// An urgent round begins no further segment after this part of a full one.
+const URGENT_ROUND_PART: u64 = 4;
 
 /// Something that is copied in one entry.
 #[derive(Debug)]
@@ -57,6 +69,29 @@ pub(super) fn survey(table: &Table, full: u64) -> (Vec<ListedSegment>, BTreeSet<
         }
     }
     (unused, sparse)
+}
+
+/// Returns the segments that an urgent round empties: the sparsest ones. The reserve for deletions is used
+/// only for copies that free much more than they take.
+fn sparsest(table: &Table, full: u64, space: Space) -> BTreeSet<u32> {
+    let needed = table.needed();
+    let percent_max = if space.accepts(Priority::High) { 75 } else { 12 };
+    let closed = table.segments.iter().rev().skip(1);
+    let mut used: Vec<_> = closed
+        .filter_map(|segment| {
+            let weight = *needed.get(&segment.number)?;
+            Some((weight * 100 / segment.weight.max(1), weight, segment.number))
+        })
+        .collect();
+    used.sort_unstable();
+    let (mut sparse, mut copied) = (BTreeSet::new(), 0);
+    for (percent, weight, number) in used {
+        if percent < percent_max && copied < full / URGENT_ROUND_PART {
+            copied += weight;
+            sparse.insert(number);
+        }
+    }
+    sparse
 }
 
 /// Returns everything that is needed of these segments. Neighbouring runs are joined up to `entry_bytes`,
@@ -104,13 +139,21 @@ pub(super) async fn copy_of(log: &BundleLog, piece: Piece) -> Result<Change, Man
 
 /// Works in rounds until the log ends. `is_heir` if its bundle is not settled.
 pub(super) async fn collect_garbage(log: Arc<BundleLog>, is_heir: bool) {
-    let mut collector = Collector { log: &log, is_heir, unused: BTreeMap::new(), clean: None };
+    let mut collector =
+        Collector { log: &log, is_heir, unused: BTreeMap::new(), clean: None, urgent_until: None };
     log.until_end(Box::pin(async {
         loop {
-            log.services.runtime.clock.sleep(log.services.config.trim_interval).await;
-            collector.copy().await;
+            let is_full = collector.pause().await;
+            let turn = if is_full { Some(log.services.copying.lock().await) } else { None };
+            let has_copied = collector.copy().await;
             collector.settle().await;
             collector.delete().await;
+            if turn.is_some() && has_copied {
+                // The next log copies when bookies have freed the space of these segments.
+                collector.plan();
+                collector.delete().await;
+                log.services.runtime.clock.sleep(URGENT_PAUSE).await;
+            }
         }
     }))
     .await;
@@ -123,9 +166,30 @@ struct Collector<'a> {
     unused: BTreeMap<u32, (ListedSegment, Instant)>,
     /// The last segment at a round that had nothing to copy. Every change alters its weight.
     clean: Option<ListedSegment>,
+    urgent_until: Option<Instant>,
 }
 
 impl Collector<'_> {
+    /// Waits for the next round. Returns whether bookies are full.
+    async fn pause(&mut self) -> bool {
+        let services = &self.log.services;
+        let (clock, mut left) = (&services.runtime.clock, services.config.trim_interval);
+        loop {
+            let step = left.min(URGENT_PAUSE);
+            clock.sleep(step).await;
+            left -= step;
+            let (is_full, now) = (services.space().is_full(), clock.now());
+            self.urgent_until.take_if(|until| *until <= now);
+            if is_full && self.urgent_until.replace(now + URGENT_TIME).is_none() {
+                reached!("bundle log: collection becomes urgent");
+                self.clean = None;
+            }
+            if left.is_zero() || self.urgent_until.is_some() {
+                return is_full;
+            }
+        }
+    }
+
     fn plan(&mut self) -> Vec<Piece> {
         let services = &self.log.services;
         let (config, now) = (&services.config.sharing, services.runtime.clock.now());
@@ -134,23 +198,34 @@ impl Collector<'_> {
         if last == self.clean {
             return Vec::new();
         }
-        let (unused, sparse) = survey(&table, config.segment_weight);
+        let (unused, mut sparse) = survey(&table, config.segment_weight);
+        let space = services.space();
+        if self.urgent_until.is_some() {
+            let sparsest = sparsest(&table, config.segment_weight, space);
+            if space.is_full() || !sparsest.is_empty() {
+                sparse = sparsest;
+            }
+        }
         for segment in unused {
             self.unused.entry(segment.number).or_insert((segment, now));
         }
-        self.clean = last.filter(|_| sparse.is_empty());
+        self.clean = last.filter(|_| sparse.is_empty() && space.accepts(Priority::High));
         pieces(&table, &sparse, config.log_entry_bytes)
     }
 
-    /// Copies from sparse segments. A piece that cannot be read does not hold the others back.
-    async fn copy(&mut self) {
+    /// Copies from sparse segments. A piece that cannot be read does not hold the others back. Returns
+    /// whether there was anything to copy.
+    async fn copy(&mut self) -> bool {
         let (log, pieces) = (self.log, self.plan());
         if pieces.is_empty() {
-            return;
+            return false;
         }
         let _state = in_state!("bundle log: copying");
         reached!("bundle log: a sparse segment is copied");
-        let copy = |piece| async move { log.write(Some(copy_of(log, piece).await?), None).await };
+        let priority = own_priority(log.services.space());
+        let copy = |piece| async move {
+            log.write(Some(copy_of(log, piece).await?), None, priority).await
+        };
         let mut copies = stream::iter(pieces).map(copy).buffer_unordered(COPIES_MAX);
         let mut all = Ok(());
         while let Some(copied) = copies.next().await {
@@ -159,6 +234,7 @@ impl Collector<'_> {
         if let Err(error) = all {
             tracing::warn!(bundle = %log.bundle, %error, "entries not copied; will retry");
         }
+        true
     }
 
     /// Records in the division that this heir borrows and lends nothing any more, if that is so.
@@ -191,7 +267,7 @@ impl Collector<'_> {
                 self.unused.insert(number, (segment, now));
                 continue;
             }
-            if now.since(since) < keep_time {
+            if now.since(since) < keep_time && self.urgent_until.is_none() {
                 continue;
             }
             if segment.tenure() != Tenure::Borrowed {

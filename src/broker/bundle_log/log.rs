@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use tokio::sync::oneshot;
@@ -16,7 +16,7 @@ use super::segment::Services;
 use super::table::{Table, TopicSummary};
 use crate::broker::managed_ledger::ManagedLedgerError;
 use crate::broker::ownership::Bundle;
-use crate::domain::LedgerId;
+use crate::domain::{LedgerId, Priority, StorageFull};
 use crate::ledger::{FenceCheck, LedgerReader, LedgerWriter, WriterEvents};
 use crate::reached;
 use crate::runtime::{MailboxSender, Mutex, Watched};
@@ -30,6 +30,8 @@ const RECORD_LIMIT: Duration = Duration::from_secs(5);
 pub(super) struct Holder {
     /// False once the topic is deleted or loaded again: further changes are not stored.
     pub(super) is_current: AtomicBool,
+    /// The last virtual ledger of which entries were refused. No later entry of it is stored.
+    pub(super) refused_ledger: AtomicU64,
     /// Receives the confirmations of its virtual ledgers.
     pub(super) events: Arc<dyn WriterEvents>,
     /// Called with the reason when the log ends.
@@ -41,7 +43,8 @@ pub(super) struct Waiter {
     /// Absent for the log's own changes.
     pub(super) holder: Option<Arc<Holder>>,
     /// Dropped if the outcome is unknown.
-    pub(super) reply: Option<oneshot::Sender<()>>,
+    pub(super) reply: Option<oneshot::Sender<Result<(), StorageFull>>>,
+    pub(super) priority: Priority,
 }
 
 pub(super) type Request = (Option<Change>, Waiter);
@@ -94,16 +97,19 @@ impl BundleLog {
     }
 
     /// Queues a change at once. The result completes when it and all earlier ones are durable and in the
-    /// table. After an error the outcome is **unknown**, and nothing later of this holder is stored.
+    /// table. After `Full` it is not stored. After another error the outcome is **unknown**, and nothing
+    /// later of this holder is stored.
     pub(super) fn write(
         &self,
         change: Option<Change>,
         holder: Option<Arc<Holder>>,
+        priority: Priority,
     ) -> impl Future<Output = Result<(), ManagedLedgerError>> + use<> {
         let (reply, answer) = oneshot::channel();
         // After the end this drops the reply.
-        let _ = self.requests.send_unbounded((change, Waiter { holder, reply: Some(reply) }));
-        async { answer.await.map_err(|_| ManagedLedgerError::Fenced) }
+        let _ =
+            self.requests.send_unbounded((change, Waiter { holder, reply: Some(reply), priority }));
+        async { Ok(answer.await.map_err(|_| ManagedLedgerError::Fenced)??) }
     }
 
     /// Returns an id above those of all ledgers that topics of the bundle have had.
@@ -179,7 +185,7 @@ impl BundleLog {
     /// Ends the log and closes its segment, so that the next owner need not recover it.
     pub(super) async fn close(&self) {
         let clock = &self.services.runtime.clock;
-        let drained = clock.timeout(CLOSE_LIMIT, self.write(None, None)).await;
+        let drained = clock.timeout(CLOSE_LIMIT, self.write(None, None, Priority::Critical)).await;
         self.end("the bundle was released");
         let writer = self.writer.lock().take();
         if let (Some(writer), Ok(Ok(()))) = (writer, drained) {

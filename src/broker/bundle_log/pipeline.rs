@@ -45,6 +45,13 @@ impl<W> Pipeline<W> {
         self.sent.is_empty()
     }
 
+    /// Removes the unsent changes for which `is_refused` holds, which it is asked in order.
+    pub(super) fn refuse(&mut self, mut is_refused: impl FnMut(&Change, &mut W) -> bool) {
+        self.unsent.retain_mut(|(change, waiter)| {
+            !change.as_ref().is_some_and(|change| is_refused(change, waiter))
+        });
+    }
+
     /// Offers the unsent changes in batches, until `append` refuses one. Returns the weight sent.
     pub(super) fn send(&mut self, mut append: impl FnMut(&[&Change]) -> bool) -> u64 {
         let mut total = 0;

@@ -12,7 +12,7 @@ use crate::broker::config::BrokerConfig;
 use crate::broker::managed_ledger::ManagedLedgerError;
 use crate::broker::ownership::Bundle;
 use crate::broker::writer_progress::WriterProgress;
-use crate::domain::{EntryId, LedgerId};
+use crate::domain::{EntryId, LedgerId, Priority, Space};
 use crate::ledger::{LedgerClient, LedgerReader, LedgerWriter};
 use crate::metadata::Metadata;
 use crate::runtime::Runtime;
@@ -35,6 +35,20 @@ pub(in crate::broker) struct Services {
     pub(in crate::broker) config: Arc<BrokerConfig>,
     /// The loaded topics of all its logs.
     pub(in crate::broker) awake: Arc<AtomicUsize>,
+    /// Held by the log that copies entries while bookies are full: their reserve has room for few copies.
+    pub(in crate::broker) copying: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl Services {
+    /// Returns the space that bookies have for logs.
+    pub(super) fn space(&self) -> Space {
+        self.ledgers.space(self.config.quorum)
+    }
+}
+
+/// Returns the priority of a log's new segments and copies, which it needs to free space.
+pub(super) fn own_priority(space: Space) -> Priority {
+    if space.accepts(Priority::High) { Priority::High } else { Priority::Critical }
 }
 
 pub(super) fn failed(error: impl std::fmt::Display) -> ManagedLedgerError {
@@ -52,15 +66,18 @@ impl Segment {
     pub(super) async fn create(
         services: &Services,
         bundle: &Bundle,
+        priority: Priority,
     ) -> Result<Self, ManagedLedgerError> {
         let progress = Arc::new(WriterProgress::default());
         let (purpose, events) = (format!("log of {bundle}"), Arc::clone(&progress));
-        let created = services.ledgers.create(services.config.quorum, &purpose, events).await;
+        let ledgers = services.ledgers.with_priority(priority);
+        let created = ledgers.create(services.config.quorum, &purpose, events).await;
         Ok(Self { writer: Arc::new(created.map_err(failed)?), progress })
     }
 
     /// Stores the first entries. Durable on return.
     pub(super) async fn begin_with(&self, checkpoint: &[Bytes]) -> Result<(), ManagedLedgerError> {
+        self.writer.set_priority(Priority::Critical);
         for parts in checkpoint.chunks(PARTS_MAX) {
             // Nothing else is pending, so the window is never full.
             let first = self.writer.append(parts.to_vec()).map_err(failed)?;

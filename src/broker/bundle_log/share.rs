@@ -9,12 +9,12 @@ use super::format::{Change, Record, Row, Sleep, Value};
 use super::log::{BundleLog, Holder};
 use super::wakefulness::Wakefulness;
 use crate::broker::managed_ledger::ManagedLedgerError;
-use crate::domain::LedgerId;
+use crate::domain::{LedgerId, Priority};
 use crate::ledger::WriterEvents;
 use crate::runtime::Mutex;
 
-/// The result of a change, which is durable if there is no error. After an error its outcome is unknown,
-/// and the topic has ended here.
+/// The result of a change, which is durable if there is no error. After `Full` it is not stored. After
+/// another error its outcome is unknown, and the topic has ended here.
 type Written = Result<(), ManagedLedgerError>;
 
 pub(in crate::broker) struct Share {
@@ -35,7 +35,8 @@ impl Share {
         on_lost: impl Fn(String) + Send + Sync + 'static,
     ) -> Result<Arc<Self>, ManagedLedgerError> {
         let on_lost = Box::new(on_lost);
-        let holder = Arc::new(Holder { is_current: true.into(), events, on_lost });
+        let holder =
+            Arc::new(Holder { is_current: true.into(), refused_ledger: 0.into(), events, on_lost });
         let former = log.holders.lock().insert(topic.to_owned(), Arc::clone(&holder));
         if let Some(former) = former {
             former.is_current.store(false, Ordering::Release);
@@ -53,11 +54,20 @@ impl Share {
 
     /// Waits until all earlier changes are in the table.
     pub(super) async fn flush(&self) -> Written {
-        self.log.write(None, Some(Arc::clone(&self.holder))).await
+        self.log.write(None, Some(Arc::clone(&self.holder)), Priority::Critical).await
     }
 
+    /// Writes a change that loading, trimming or deleting the topic needs.
     fn write(&self, change: Change) -> impl Future<Output = Written> + use<> {
-        self.log.write(Some(change), Some(Arc::clone(&self.holder)))
+        self.write_with(Priority::Critical, change)
+    }
+
+    fn write_with(
+        &self,
+        priority: Priority,
+        change: Change,
+    ) -> impl Future<Output = Written> + use<> {
+        self.log.write(Some(change), Some(Arc::clone(&self.holder)), priority)
     }
 
     fn row(&self) -> Row {
@@ -121,13 +131,23 @@ impl Share {
         Value { topic: self.topic.clone(), name: name.to_owned(), content }
     }
 
-    pub(in crate::broker) async fn put(&self, name: &str, content: Bytes) -> Written {
-        self.write(Change::Put(self.named(name, content))).await
+    pub(in crate::broker) async fn put(
+        &self,
+        name: &str,
+        content: Bytes,
+        priority: Priority,
+    ) -> Written {
+        self.write_with(priority, Change::Put(self.named(name, content))).await
     }
 
     /// Adds to a value, which must exist.
-    pub(in crate::broker) async fn add(&self, name: &str, content: Bytes) -> Written {
-        self.write(Change::Add(self.named(name, content))).await
+    pub(in crate::broker) async fn add(
+        &self,
+        name: &str,
+        content: Bytes,
+        priority: Priority,
+    ) -> Written {
+        self.write_with(priority, Change::Add(self.named(name, content))).await
     }
 
     pub(in crate::broker) async fn remove(&self, name: &str) -> Written {

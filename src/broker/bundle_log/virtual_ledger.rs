@@ -11,13 +11,14 @@ use super::runs::{Runs, Span};
 use super::segment::failed;
 use super::share::Share;
 use crate::broker::managed_ledger::ManagedLedgerError;
-use crate::domain::{EntryId, LedgerId};
+use crate::domain::{EntryId, LedgerId, Priority};
 use crate::ledger::ClosedLedger;
 
 /// Runs of one read. Each may cost a request to a bookie.
 const READ_RUNS_MAX: usize = 128;
 
-/// The writer of a virtual ledger. It never fails by itself: the log ends, and the topic with it.
+/// The writer of a virtual ledger. It fails only if bookies are full. Otherwise the log ends, and the topic
+/// with it.
 #[derive(Clone)]
 pub(in crate::broker) struct VirtualWriter {
     share: Arc<Share>,
@@ -44,35 +45,39 @@ impl VirtualWriter {
     }
 
     /// Appends payloads and returns the id of the first one.
-    pub(in crate::broker) fn append(&mut self, payloads: Vec<Bytes>) -> EntryId {
+    pub(in crate::broker) fn append(
+        &mut self,
+        payloads: Vec<Bytes>,
+        priority: Priority,
+    ) -> EntryId {
         let first = EntryId(self.entries.into());
         let bytes_max = self.share.log.services.config.sharing.log_entry_bytes;
         let total: usize = payloads.iter().map(Bytes::len).sum();
         self.bytes += total as u64;
         if total <= bytes_max {
-            self.send(payloads);
+            self.send(payloads, priority);
             return first;
         }
         let (mut run, mut bytes) = (Vec::new(), 0);
         for payload in payloads {
             if bytes + payload.len() > bytes_max {
-                self.send(std::mem::take(&mut run));
+                self.send(std::mem::take(&mut run), priority);
                 bytes = 0;
             }
             bytes += payload.len();
             run.push(payload);
         }
-        self.send(run);
+        self.send(run, priority);
         first
     }
 
-    fn send(&mut self, payloads: Vec<Bytes>) {
+    fn send(&mut self, payloads: Vec<Bytes>, priority: Priority) {
         if payloads.is_empty() {
             return;
         }
         let run = Entries { ledger: self.ledger.0, first: self.entries, payloads };
         self.entries = run.end();
-        let waiter = Waiter { holder: Some(Arc::clone(&self.share.holder)), reply: None };
+        let waiter = Waiter { holder: Some(Arc::clone(&self.share.holder)), reply: None, priority };
         // If the log has ended, the topic is told.
         let _ = self.share.log.requests.send_unbounded((Some(Change::Append(run)), waiter));
     }

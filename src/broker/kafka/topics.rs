@@ -117,7 +117,7 @@ impl Broker {
             self.delete_partition(topic, &name.with_partition(index)).await?;
         }
         self.check_not_replaced(topic).await?;
-        let schemas = self.schemas().delete(name).await?;
+        let schemas = self.schemas().delete_all(name).await?;
         self.schemas().forget_below(name, schemas).await?;
         self.policies.delete(&PolicyLevel::Topic(name.clone())).await?;
         self.partitions.delete(name).await

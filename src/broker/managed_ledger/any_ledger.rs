@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::error::ManagedLedgerError;
 use crate::broker::bundle_log::{Share, VirtualWriter};
-use crate::domain::{EntryId, LedgerId};
+use crate::domain::{EntryId, LedgerId, Priority};
 use crate::ledger::{
     AppendRefused, CloseError, ClosedLedger, LedgerClient, LedgerReader, LedgerWriter,
 };
@@ -42,10 +42,17 @@ impl AnyWriter {
         matches!(self, Self::Virtual(writer) if writer.is_full())
     }
 
-    pub(super) fn append(&mut self, payloads: Vec<Bytes>) -> Result<EntryId, AppendRefused> {
+    pub(super) fn append(
+        &mut self,
+        payloads: Vec<Bytes>,
+        priority: Priority,
+    ) -> Result<EntryId, AppendRefused> {
         match self {
-            Self::Own(writer) => writer.append(payloads),
-            Self::Virtual(writer) => Ok(writer.append(payloads)),
+            Self::Own(writer) => {
+                writer.set_priority(priority);
+                writer.append(payloads)
+            }
+            Self::Virtual(writer) => Ok(writer.append(payloads, priority)),
         }
     }
 

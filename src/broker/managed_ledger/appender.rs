@@ -11,14 +11,17 @@ use tokio::sync::oneshot;
 
 use super::any_ledger::AnyWriter;
 use super::machine::{AppendOutcome, Effect, Machine, NewEntry};
+use super::outage::FULL_PAUSE;
 use super::pending::Span;
 use super::roll::{self, RollError};
 use super::shared::{LedgerEvent, Shared};
+use super::trim;
 use crate::broker::policies::Retention;
-use crate::domain::{EntryId, Instant, LedgerId, Position, WallTime};
-use crate::invariant;
+use crate::broker::reserve::LEDGER_BYTES_WHILE_FULL;
+use crate::domain::{EntryId, Instant, LedgerId, Position, Priority, StorageFull, WallTime};
 use crate::ledger::{AppendRefused, ClosedLedger, LedgerWriter, WriterEnd};
 use crate::runtime::prefetch;
+use crate::{invariant, reached};
 
 /// The ledgers of a topic whose ledgers are as long as its retention, with the one that is about to go.
 const RETAINED_LEDGERS: usize = 3;
@@ -53,6 +56,8 @@ pub(in crate::broker) struct Appender {
     opened_at: Instant,
     /// The last ledger that ended here was written so fast that the next one should be the topic's own.
     is_busy: bool,
+    /// The store that has refused a ledger, and the time until which messages are refused for that.
+    full: Option<(StorageFull, Instant)>,
     /// Aborts the running step.
     step: Option<AbortHandle>,
     /// Raised tokens that wait for earlier entries: the sequence number to reach, and the reply.
@@ -67,6 +72,7 @@ impl Appender {
             writer: None,
             opened_at: Instant(0),
             is_busy: false,
+            full: None,
             step: None,
             raising: Vec::new(),
         }
@@ -88,6 +94,15 @@ impl Appender {
     }
 
     pub(in crate::broker) fn append(&mut self, entries: Vec<NewEntry>, wall: WallTime) {
+        let context = &self.shared.context;
+        self.full.take_if(|(_, until)| context.runtime.clock.now() >= *until);
+        // A message that only one bookie accepts would be recovered into the reserves of the others.
+        let priority = self.shared.record.claim.store.priority;
+        let bookies = match context.ledgers.has_full_bookie() {
+            true => context.ledgers.check_space(self.shared.quorum(), priority).err(),
+            false => None,
+        };
+        self.machine.refuse_messages(bookies.or(self.full.map(|(full, _)| full)));
         self.machine.append(entries, wall);
     }
 
@@ -122,6 +137,32 @@ impl Appender {
             self.machine.limit_age(retention.time().unwrap_or(Duration::MAX), 0);
             self.machine.limit_age(Duration::ZERO, retention.bytes().unwrap_or(u64::MAX));
         }
+    }
+
+    /// Rolls the last ledger while bookies are full, if that may free space. Returns whether the topic should
+    /// be trimmed again soon.
+    pub(in crate::broker) fn roll_early_if_full(&mut self) -> bool {
+        if !self.shared.context.ledgers.space(self.shared.quorum()).is_full() {
+            return false;
+        }
+        let (last, all) = {
+            let chain = self.shared.chain.lock();
+            let sizes = chain.ledgers.iter().map(|ledger| ledger.bytes);
+            (sizes.clone().next_back().unwrap_or(0), sizes.sum::<u64>())
+        };
+        let rolls =
+            last >= LEDGER_BYTES_WHILE_FULL || (last > 0 && trim::needs_no_ledger(&self.shared));
+        if rolls {
+            reached!("managed ledger: rolled to free space");
+            self.machine.roll();
+        }
+        rolls || all >= LEDGER_BYTES_WHILE_FULL
+    }
+
+    /// Fails if bookies have no room even for the state of consumers.
+    pub(in crate::broker) fn check_reserve(&self) -> Result<(), StorageFull> {
+        let context = &self.shared.context;
+        context.ledgers.check_space(context.config.cursor_quorum, Priority::High)
     }
 
     pub(in crate::broker) fn take(&mut self, event: LedgerEvent) {
@@ -172,6 +213,10 @@ impl Appender {
                 );
                 (self.writer, self.opened_at) = (Some(writer), now);
             }
+            RollStep::Created(Err(RollError::Full(full, priority))) => {
+                self.machine.storage_full(full, priority, self.shared.context.runtime.clock.wall());
+                self.full = Some((full, now + FULL_PAUSE));
+            }
             RollStep::Ended(Err(error)) | RollStep::Created(Err(error)) => {
                 self.machine.fence(&error.to_string());
             }
@@ -184,7 +229,7 @@ impl Appender {
             let payloads = self.machine.sendable(now);
             let count = payloads.len();
             if count > 0 {
-                match writer.append(payloads) {
+                match writer.append(payloads, self.machine.priority()) {
                     Ok(first) => self.machine.sent(first, count),
                     // Sent after the next confirmation, or the writer's end is already queued.
                     Err(AppendRefused::WindowFull(_) | AppendRefused::Ended(_)) => {}
@@ -247,8 +292,11 @@ impl Appender {
             Effect::Create => {
                 let shared = Arc::clone(&self.shared);
                 let (first_index, is_busy) = (self.machine.first_pending_index(), self.is_busy);
+                let priority = self.machine.priority();
                 self.start_step(turn, async move {
-                    RollStep::Created(roll::create_next(&shared, first_index, is_busy).await)
+                    RollStep::Created(
+                        roll::create_next(&shared, first_index, is_busy, priority).await,
+                    )
                 });
             }
         }

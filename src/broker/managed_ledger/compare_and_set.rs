@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use crate::domain::Priority;
 use crate::metadata::{Expect, Metadata, MetadataError, Revision};
 use crate::runtime::Clock;
 
@@ -23,7 +24,8 @@ pub(in crate::broker) enum CasError {
     Unknown(String),
 }
 
-/// Sets `key` if `expect` holds. The value must differ from any value another client could write.
+/// Sets `key` if `expect` holds. The value must differ from any value another client could write. It may
+/// use the whole reserve of a full store, so the caller must bound what it adds.
 pub(in crate::broker) async fn compare_and_set(
     metadata: &Metadata,
     clock: &Clock,
@@ -31,18 +33,33 @@ pub(in crate::broker) async fn compare_and_set(
     value: Bytes,
     expect: Expect,
 ) -> Result<Revision, CasError> {
+    let set = compare_and_set_with(Priority::Critical, metadata, clock, key, value, expect).await?;
+    set.ok_or_else(|| CasError::Unknown(MetadataError::Full.to_string()))
+}
+
+/// Sets `key` like [`compare_and_set`]. Returns `None` if the store is full for this priority, and the value
+/// is certainly not set.
+pub(in crate::broker) async fn compare_and_set_with(
+    priority: Priority,
+    metadata: &Metadata,
+    clock: &Clock,
+    key: &str,
+    value: Bytes,
+    expect: Expect,
+) -> Result<Option<Revision>, CasError> {
     let mut doubtful = false;
     let mut last = String::new();
     for attempt in 1..=TRIES {
-        match metadata.put(key, value.clone(), expect, None).await {
-            Ok(version) => return Ok(version),
+        match metadata.put_with(priority, key, value.clone(), expect).await {
+            Ok(version) => return Ok(Some(version)),
+            Err(MetadataError::Full) if !doubtful => return Ok(None),
             Err(MetadataError::VersionMismatch { .. }) if !doubtful => {
                 return Err(CasError::Conflict);
             }
             Err(MetadataError::VersionMismatch { .. }) => match metadata.get(key).await {
                 Ok(Some(found)) if found.value == value => {
                     crate::reached!("managed ledger: a lost compare-and-set had been made");
-                    return Ok(found.version);
+                    return Ok(Some(found.version));
                 }
                 Ok(_) => return Err(CasError::Conflict),
                 Err(error) => last = error.to_string(),

@@ -1,5 +1,6 @@
 //! Errors of managed ledgers.
 
+use crate::domain::StorageFull;
 use crate::metadata::MetadataError;
 
 /// The reason a managed ledger could not be opened, read or changed.
@@ -16,11 +17,17 @@ pub enum ManagedLedgerError {
     /// Metadata failed; the change may or may not have been made.
     #[error("metadata: {0}")]
     Metadata(String),
+    /// Nothing was changed.
+    #[error(transparent)]
+    Full(#[from] StorageFull),
 }
 
 impl From<MetadataError> for ManagedLedgerError {
     fn from(error: MetadataError) -> Self {
-        Self::Metadata(error.to_string())
+        match error {
+            MetadataError::Full => Self::Full(StorageFull::Metadata),
+            error => Self::Metadata(error.to_string()),
+        }
     }
 }
 

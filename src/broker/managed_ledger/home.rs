@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use super::compare_and_set::{CasError, compare_and_set};
+use super::compare_and_set::{CasError, compare_and_set, compare_and_set_with};
 use super::error::ManagedLedgerError;
 use super::record::TopicRecord;
 use crate::broker::bundle_log::{BundleLog, Share, has_log};
 use crate::broker::ownership::Bundle;
+use crate::domain::Priority;
 use crate::metadata::{Expect, Metadata, Revision, Versioned};
 use crate::reached;
 use crate::runtime::Clock;
@@ -29,6 +30,8 @@ pub(in crate::broker) struct RecordStore {
     /// The key that the record has, or had, in metadata.
     pub(in crate::broker) key: String,
     pub(super) home: Home,
+    /// The priority of the topic's creation and of its messages.
+    pub(super) priority: Priority,
     /// Present if the record is in a log.
     pub(in crate::broker) share: Option<Arc<Share>>,
 }
@@ -38,6 +41,14 @@ impl RecordStore {
         let Some(share) = &self.share else { return Ok(self.metadata.get(&self.key).await?) };
         // A log needs no versions: it takes changes only from the last load of a topic.
         Ok(share.record().await?.map(|value| Versioned { value, version: Revision::default() }))
+    }
+
+    /// Stores the record of a new topic. Returns `None` if the metadata store is full.
+    pub(super) async fn create(&self, record: &TopicRecord) -> Result<Option<Revision>, CasError> {
+        let Self { metadata, clock, key, priority, share: None, .. } = self else {
+            return self.set(record, Expect::Absent).await.map(Some);
+        };
+        compare_and_set_with(*priority, metadata, clock, key, record.encode(), Expect::Absent).await
     }
 
     pub(super) async fn set(

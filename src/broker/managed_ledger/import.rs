@@ -10,7 +10,8 @@ use super::open::open_in;
 use super::record::TopicRecord;
 use super::shared::{BrokerContext, LedgerEvent, LedgerEvents, Shared};
 use crate::broker::bundle_log::Share;
-use crate::domain::{EntryId, LedgerId, TopicName};
+use crate::broker::reserve::priority_of;
+use crate::domain::{EntryId, LedgerId, Priority, TopicName};
 use crate::ledger::{WriterEnd, WriterEvents};
 use crate::metadata::Expect;
 use crate::{in_state, reached};
@@ -40,6 +41,7 @@ pub(super) async fn record_store(
         clock: context.runtime.clock.clone(),
         key: Shared::key(name),
         home: home.clone(),
+        priority: TopicName::parse(name).map_or(Priority::Normal, |name| priority_of(&name)),
         share: None,
     };
     let Home::Log(log) = &home else { return Ok(store) };

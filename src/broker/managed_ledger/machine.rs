@@ -9,82 +9,30 @@
 //! before the end of the previous one is decided, so an entry with unknown outcome is never stored
 //! twice.
 //!
-//! While ledgers fail without storing anything (a full disk), new ones are created at growing
-//! intervals, and entries that wait too long are refused.
+//! While ledgers fail without storing anything, new ones are created at growing intervals, and entries
+//! that wait too long are refused. If storage is known to be full, messages are refused at once.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 
+pub use super::effect::{Effect, MachineLimits};
 use super::outage::{
     OUTAGE_LEDGERS_MIN, Outage, RETRY_PAUSE_MAX, RETRY_PAUSE_MIN, STORAGE_WAIT_MAX,
 };
+pub use super::pending::{AppendOutcome, NewEntry};
 use super::pending::{Pending, Span};
 use crate::broker::entry_header::EntryHeader;
-use crate::broker::messages::{ProducerKey, Publish, PublishError, PublishOutcome};
-use crate::domain::{EntryAttributes, EntryId, FormatLevel, Instant, LedgerId, Position, WallTime};
+use crate::broker::messages::PublishError;
+use crate::domain::{
+    EntryId, FormatLevel, Instant, LedgerId, Position, Priority, StorageFull, WallTime,
+};
 use crate::{invariant, reached};
 
 /// Entries of one turn share allocations of this size, so an entry kept for long retains no more
 /// memory than this.
 const SHARED_BYTES_MAX: usize = 64 * 1024;
-
-#[derive(Clone, Debug)]
-pub struct MachineLimits {
-    /// Pending entries; more are refused.
-    pub pending_max: usize,
-    pub entries_max: u64,
-    pub bytes_max: u64,
-    /// The age at which a ledger with entries is rolled over.
-    pub age_max: Duration,
-}
-
-/// An entry to append. The machine puts an [`EntryHeader`] in front of it.
-#[derive(Clone, Debug)]
-pub struct NewEntry {
-    pub producer: ProducerKey,
-    pub publish: Publish,
-    /// Set if the entry is refused already. It is only queued, so that outcomes keep their order.
-    pub refused: Option<PublishError>,
-}
-
-/// The outcome of one entry. Outcomes arrive in the order of appending.
-#[derive(Clone, Debug)]
-pub struct AppendOutcome {
-    pub producer: ProducerKey,
-    pub messages: u32,
-    /// Size of the client's payload.
-    pub bytes: u64,
-    pub attributes: EntryAttributes,
-    pub outcome: PublishOutcome,
-}
-
-/// An action for the driver.
-#[derive(Clone, Debug)]
-pub enum Effect {
-    /// Close the current ledger: its writer is alive and has nothing pending.
-    CloseLedger(LedgerId),
-    /// Recover the current ledger, whose writer ended, to decide its last entry.
-    RecoverLedger(LedgerId),
-    /// Create a ledger and list it in the record.
-    Create,
-    /// Entries of a ledger, starting at `first`, are committed.
-    Committed {
-        ledger: LedgerId,
-        /// The id of the first entry.
-        first: EntryId,
-        /// The stored form, header included.
-        payloads: Vec<Bytes>,
-        span: Span,
-        /// The first of them that is a message in a transaction.
-        undecided: Option<EntryId>,
-    },
-    /// Outcomes, in the order of appending.
-    Outcomes(Vec<AppendOutcome>),
-    /// This owner has lost the log.
-    Fenced(String),
-}
 
 fn stored_bytes(entry: &NewEntry) -> usize {
     EntryHeader::LENGTH_MAX + entry.publish.client_bytes.len()
@@ -123,6 +71,12 @@ pub struct Machine {
     handled: usize,
     current: Option<Current>,
     outage: Option<Outage>,
+    /// The priority of messages.
+    priority: Priority,
+    /// Set while messages are refused on arrival.
+    full: Option<StorageFull>,
+    /// The next ledger is created even if no entry waits.
+    wants_ledger: bool,
     next_index: u64,
     /// The sequence number of the next accepted entry.
     next_number: u64,
@@ -142,6 +96,9 @@ impl Machine {
             handled: 0,
             current: None,
             outage: None,
+            priority: Priority::Normal,
+            full: None,
+            wants_ledger: false,
             next_index,
             next_number: 0,
             token: 0,
@@ -158,6 +115,16 @@ impl Machine {
     /// Sets the next sequence number and the fencing token, as recorded.
     pub fn numbered(self, next_number: u64, token: u64) -> Self {
         Self { next_number, token, ..self }
+    }
+
+    pub fn with_priority(self, priority: Priority) -> Self {
+        Self { priority, ..self }
+    }
+
+    /// Returns the priority of the entries without an outcome. The ends of transactions, and a ledger
+    /// without entries, may use the reserve.
+    pub fn priority(&self) -> Priority {
+        if self.queue.iter().any(Pending::is_message) { self.priority } else { Priority::High }
     }
 
     /// Raises the fencing token to one already in the record; it never decreases. Returns the
@@ -280,6 +247,9 @@ impl Machine {
             reached!("managed ledger: too many entries pending");
             return Some(PublishError::TooManyPending);
         }
+        if let Some(full) = self.full.filter(|_| entry.publish.attributes.commits.is_none()) {
+            return Some(PublishError::Full(full));
+        }
         let terms = &entry.publish.terms;
         if terms.session.as_ref().is_some_and(|session| session.is_broken()) {
             return Some(PublishError::SessionBroken);
@@ -346,7 +316,7 @@ impl Machine {
         if self.state != State::Creating {
             return;
         }
-        self.state = State::Open;
+        (self.state, self.wants_ledger) = (State::Open, false);
         self.current = Some(Current {
             ledger,
             first_number: self.first_pending_number(),
@@ -498,6 +468,40 @@ impl Machine {
         }
     }
 
+    /// Handles a ledger of this priority that was not created because storage is full. Refuses the
+    /// waiting messages.
+    pub fn storage_full(&mut self, full: StorageFull, priority: Priority, wall: WallTime) {
+        invariant!(self.state == State::Creating, "a ledger is refused in {:?}", self.state);
+        reached!("managed ledger: storage is full");
+        (self.state, self.outage, self.full) = (State::Idle, None, Some(full));
+        // No entry was sent, so later ones get their numbers and indexes.
+        (self.next_index, self.next_number) =
+            (self.first_pending_index(), self.first_pending_number());
+        if priority > Priority::Normal {
+            self.wants_ledger = false;
+            return self.drop_queue(&PublishError::Full(full), &PublishError::Full(full));
+        }
+        let mut entries: Vec<_> = self.queue.drain(..).map(|pending| pending.entry).collect();
+        for entry in &mut entries {
+            // The reported end of the log will not be committed.
+            entry.refused.take_if(|refused| matches!(refused, PublishError::WrongNumber { .. }));
+        }
+        self.handled = 0;
+        // This keeps only the ends of transactions, which have no payload.
+        self.append(entries, wall);
+    }
+
+    /// Sets the reason for which new messages are refused, or accepts them again.
+    pub fn refuse_messages(&mut self, full: Option<StorageFull>) {
+        self.full = full;
+    }
+
+    /// Continues in a new ledger even if no entry waits, because the last ledger is never deleted.
+    pub fn roll(&mut self) {
+        self.wants_ledger = true;
+        self.limit_age(Duration::ZERO, 0);
+    }
+
     /// Ends the log: another owner took it, or storage failed permanently.
     pub fn fence(&mut self, reason: &str) {
         if self.has_ended() {
@@ -563,7 +567,7 @@ impl Machine {
     /// Ends a turn and returns the effects to perform now.
     pub fn poll(&mut self, now: Instant) -> Vec<Effect> {
         self.answer_refused();
-        let waiting = !self.queue.is_empty();
+        let waiting = !self.queue.is_empty() || self.wants_ledger;
         match (self.state, &self.current) {
             (State::Idle, _)
                 if waiting && self.outage.is_none_or(|outage| now >= outage.retry_at) =>

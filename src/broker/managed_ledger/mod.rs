@@ -10,6 +10,7 @@ mod compacted;
 mod compaction;
 pub(in crate::broker) mod compare_and_set;
 mod deleted;
+mod effect;
 mod error;
 mod expiry;
 mod handle;

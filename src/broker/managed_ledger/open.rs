@@ -23,8 +23,9 @@ use super::roll;
 use super::shared::{BrokerContext, LedgerEvent, LedgerEvents, Shared};
 use crate::broker::cursor::recover_cursors;
 use crate::broker::entry_header::EntryHeader;
+use crate::broker::reserve::check_new_topic;
 use crate::broker::topic_state::{Storage, TopicState};
-use crate::domain::{EntryId, WallTime};
+use crate::domain::{EntryId, StorageFull, WallTime};
 use crate::metadata::{Expect, Metadata, MetadataError};
 use crate::reached;
 use crate::runtime::{Mutex, Watched};
@@ -108,6 +109,7 @@ pub(super) async fn open_in(
         *shared.cursors.lock() = cursors;
         let machine = Machine::new(limits, next_index)
             .numbered(next_number, token)
+            .with_priority(store.priority)
             .writing(shared.context.config.formats.writes);
         let appender = Appender::new(Arc::clone(&shared), machine);
         return Ok((ManagedLedger::new(shared), appender));
@@ -130,6 +132,7 @@ async fn claim(
     let (ledgers, next_index, epoch, properties, expect) = match found {
         None if !create => return Err(ManagedLedgerError::NotFound),
         None => {
+            check_new_topic(&context.ledgers, &context.config, store.priority)?;
             let properties = properties_of_new(context.runtime.clock.wall());
             (Vec::new(), 0, 0, properties, Expect::Absent)
         }
@@ -159,8 +162,13 @@ async fn claim(
     let epoch = epoch + 1;
     let owner = context.runtime.random.next();
     let record = TopicRecord::new((epoch, owner), &chain, next_index, properties.clone());
-    match store.set(&record, expect).await {
-        Ok(version) => {
+    let stored = match expect {
+        Expect::Absent => store.create(&record).await,
+        _ => store.set(&record, expect).await.map(Some),
+    };
+    match stored {
+        Ok(None) => Err(StorageFull::Metadata.into()),
+        Ok(Some(version)) => {
             let claim = TopicClaim { store: store.clone(), epoch, owner };
             Ok(Some((chain, next_index, claim, HeldRecord { version, properties })))
         }

@@ -1,4 +1,4 @@
-//! An outage of storage, such as a full disk, and its limits.
+//! An outage of storage and its limits.
 
 use std::time::Duration;
 
@@ -12,6 +12,9 @@ pub(super) const OUTAGE_LEDGERS_MIN: u32 = 3;
 /// Once ledgers have failed for this long without storing an entry, waiting entries are refused
 /// after each further failure.
 pub(super) const STORAGE_WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// The time for which messages are refused without another attempt after storage was full.
+pub(super) const FULL_PAUSE: Duration = Duration::from_millis(500);
 
 /// Consecutive ledgers that failed without storing an entry.
 #[derive(Clone, Copy)]

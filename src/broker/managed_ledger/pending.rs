@@ -2,9 +2,28 @@
 
 use bytes::Bytes;
 
-use super::machine::{AppendOutcome, NewEntry};
-use crate::broker::messages::{PublishError, PublishOutcome};
-use crate::domain::{EntryId, Position, WallTime};
+use crate::broker::messages::{ProducerKey, Publish, PublishError, PublishOutcome};
+use crate::domain::{EntryAttributes, EntryId, Position, WallTime};
+
+/// An entry to append. The machine puts an `EntryHeader` in front of it.
+#[derive(Clone, Debug)]
+pub struct NewEntry {
+    pub producer: ProducerKey,
+    pub publish: Publish,
+    /// Set if the entry is refused already. It is only queued, so that outcomes keep their order.
+    pub refused: Option<PublishError>,
+}
+
+/// The outcome of one entry. Outcomes arrive in the order of appending.
+#[derive(Clone, Debug)]
+pub struct AppendOutcome {
+    pub producer: ProducerKey,
+    pub messages: u32,
+    /// Size of the client's payload.
+    pub bytes: u64,
+    pub attributes: EntryAttributes,
+    pub outcome: PublishOutcome,
+}
 
 /// An entry that waits for its outcome.
 pub(super) struct Pending {
@@ -25,6 +44,11 @@ impl Pending {
     pub(super) fn new(mut entry: NewEntry) -> Self {
         let bytes = std::mem::take(&mut entry.publish.client_bytes).len() as u64;
         Self { entry, bytes, number: 0, first_index: 0, payload: Bytes::new(), sent: None }
+    }
+
+    /// Returns whether the entry is to be stored, and is not the end of a transaction.
+    pub(super) const fn is_message(&self) -> bool {
+        self.entry.refused.is_none() && self.entry.publish.attributes.commits.is_none()
     }
 
     /// Returns the outcome for the producer.

@@ -6,10 +6,11 @@ use std::time::Duration;
 use super::any_ledger::AnyWriter;
 use super::chain::ChainLedger;
 use super::compare_and_set::CasError;
+use super::error::ManagedLedgerError;
 use super::shared::Shared;
 use crate::broker::bundle_log::VirtualWriter;
-use crate::domain::{LedgerId, WallTime};
-use crate::ledger::{CloseError, ClosedLedger};
+use crate::domain::{LedgerId, Priority, StorageFull, WallTime};
+use crate::ledger::{CloseError, ClosedLedger, CreateError};
 use crate::{in_state, reached};
 
 /// Attempts of one step before the log is given up, and the longest pause between them. Together
@@ -24,6 +25,9 @@ pub(in crate::broker) enum RollError {
     Deposed(String),
     #[error("storage failed permanently: {0}")]
     Storage(String),
+    /// No ledger of this priority can be created now. The log continues.
+    #[error("{0}")]
+    Full(StorageFull, Priority),
 }
 
 fn pause(attempt: u32) -> Duration {
@@ -45,6 +49,9 @@ pub(super) async fn end_ledger(
             }
             Err(error) => return Err(RollError::Deposed(error.to_string())),
         }
+    }
+    if let Some(share) = shared.share().filter(|_| ledger.is_virtual()) {
+        return share.end_of(ledger).await.map_err(|error| RollError::Deposed(error.to_string()));
     }
     recover(shared, ledger).await
 }
@@ -68,9 +75,10 @@ pub(super) async fn create_next(
     shared: &Shared,
     first_index: u64,
     is_busy: bool,
+    priority: Priority,
 ) -> Result<AnyWriter, RollError> {
     let _state = in_state!("managed ledger: the next ledger");
-    let writer = create(shared, is_busy).await?;
+    let writer = create(shared, is_busy, priority).await?;
     let ledger = writer.ledger();
     let mut held = shared.record.lock().await;
     let mut next = shared.chain.lock().clone();
@@ -103,13 +111,18 @@ pub(super) async fn create_next(
     Ok(writer)
 }
 
-async fn create(shared: &Shared, is_busy: bool) -> Result<AnyWriter, RollError> {
+async fn create(
+    shared: &Shared,
+    is_busy: bool,
+    priority: Priority,
+) -> Result<AnyWriter, RollError> {
     let context = &shared.context;
     let mut last = String::new();
     for attempt in 0..TRIES {
-        match create_once(shared, is_busy).await {
+        match create_once(shared, is_busy, priority).await {
             Ok(writer) => return Ok(writer),
-            Err(error) => last = error,
+            Err(ManagedLedgerError::Full(full)) => return Err(RollError::Full(full, priority)),
+            Err(error) => last = error.to_string(),
         }
         context.runtime.clock.sleep(pause(attempt)).await;
     }
@@ -117,22 +130,31 @@ async fn create(shared: &Shared, is_busy: bool) -> Result<AnyWriter, RollError> 
 }
 
 /// Creates a virtual ledger for a quiet topic in the log of a bundle, and else a ledger of its own.
-async fn create_once(shared: &Shared, is_busy: bool) -> Result<AnyWriter, String> {
+async fn create_once(
+    shared: &Shared,
+    is_busy: bool,
+    priority: Priority,
+) -> Result<AnyWriter, ManagedLedgerError> {
     let (context, quorum) = (&shared.context, shared.quorum());
     let (purpose, events) = (format!("topic {}", shared.name), Arc::clone(&shared.events));
+    context.ledgers.check_space(quorum, priority)?;
+    let ledgers = context.ledgers.with_priority(priority);
     let created = match shared.share() {
-        None => context.ledgers.create(quorum, &purpose, events).await,
+        None => ledgers.create(quorum, &purpose, events).await,
         Some(share) if !is_busy && quorum == context.config.quorum && share.has_room() => {
-            let created = VirtualWriter::create(share).await;
-            return created.map(AnyWriter::Virtual).map_err(|error| error.to_string());
+            return VirtualWriter::create(share).await.map(AnyWriter::Virtual);
         }
         Some(share) => {
             reached!("bundle log: a topic got a ledger of its own");
-            let id = share.own_id().await.map_err(|error| error.to_string())?;
-            context.ledgers.create_reserved(id, quorum, &purpose, events).await
+            let id = share.own_id().await?;
+            ledgers.create_reserved(id, quorum, &purpose, events).await
         }
     };
-    created.map(|writer| AnyWriter::Own(Arc::new(writer))).map_err(|error| error.to_string())
+    match created {
+        Ok(writer) => Ok(AnyWriter::Own(Arc::new(writer))),
+        Err(CreateError::Full(full)) => Err(full.into()),
+        Err(error) => Err(ManagedLedgerError::Storage(error.to_string())),
+    }
 }
 
 /// Closes the current ledger of a topic that ends here. Lists it as closed if `is_known`: every

@@ -45,6 +45,17 @@ fn needed(
     compacted.map_or(acknowledged, |compacted| compacted.min(acknowledged))
 }
 
+/// Returns whether even the last ledger would be deleted, as far as this broker knows the policies.
+pub(super) fn needs_no_ledger(shared: &Shared) -> bool {
+    let policies = TopicName::parse(&shared.name).map(|name| shared.context.policies.of(&name));
+    let keeping = policies.map(|policies| Keeping::by(&policies)).unwrap_or_default();
+    let now = shared.context.runtime.clock.wall();
+    let cursors = shared.cursors.lock();
+    let chain = shared.chain.lock();
+    needed(shared, &cursors, &chain, keeping.compacts) >= chain.last_confirmed()
+        && chain.beyond_retention(chain.given_up(), keeping.retention, now) == chain.ledgers.len()
+}
+
 /// Returns the policies in force, confirmed in metadata; `None` if nothing can be deleted now. This
 /// broker may not have seen the last change of the topic's policies.
 async fn keeping(shared: &Shared) -> Result<Option<Keeping>, ManagedLedgerError> {

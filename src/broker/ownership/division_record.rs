@@ -1,7 +1,7 @@
 //! Reads and changes the record of a namespace, which holds its division into bundles.
 
 use super::division::Division;
-use crate::domain::NamespaceName;
+use crate::domain::{NamespaceName, Priority};
 use crate::metadata::{Expect, Metadata, MetadataError, Revision};
 use crate::reached;
 
@@ -42,7 +42,10 @@ pub(in crate::broker) async fn change_division<T>(
             return Ok(Some(result));
         }
         let (key, expect) = (key(namespace), Expect::Version(version));
-        match metadata.put(&key, division.encode(), expect, None).await {
+        // Only a split adds more than a few bytes.
+        let is_split = division.bundles().count() > before.bundles().count();
+        let priority = if is_split { Priority::Normal } else { Priority::Critical };
+        match metadata.put_with(priority, &key, division.encode(), expect).await {
             Err(MetadataError::VersionMismatch { .. }) if attempts < CHANGES_MAX => {
                 reached!("ownership: two brokers changed a division at once");
                 attempts += 1;

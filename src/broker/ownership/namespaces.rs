@@ -8,7 +8,7 @@ use super::division_record::{BUNDLES_PREFIX, key, load_division};
 use super::record::depose_owners;
 use crate::broker::bundle_log::last_generation;
 use crate::broker::error::BrokerError;
-use crate::domain::NamespaceName;
+use crate::domain::{NamespaceName, Priority};
 use crate::metadata::{
     Expect, Followed, Follower, Metadata, MetadataError, Pages, Revision, WatchEvent,
 };
@@ -138,7 +138,10 @@ impl Namespaces {
         // The records of logs outlive their namespace.
         let left = last_generation(&self.metadata, namespace).await?;
         let count = bundles.unwrap_or(self.bundles);
-        self.create_as(namespace, &Division::even(namespace, count, left.unwrap_or(0))).await?;
+        let is_built_in = *namespace == NamespaceName::public_default() || namespace.is_system();
+        let priority = if is_built_in { Priority::High } else { Priority::Normal };
+        let division = Division::even(namespace, count, left.unwrap_or(0));
+        self.create_as(namespace, &division, priority).await?;
         if left.is_some() {
             // A broker that has missed the deletion would go on with such a log, even as an heir's.
             depose_owners(&self.metadata, namespace).await?;
@@ -150,8 +153,13 @@ impl Namespaces {
         &self,
         namespace: &NamespaceName,
         division: &Division,
+        priority: Priority,
     ) -> Result<(), BrokerError> {
-        match self.metadata.put(&key(namespace), division.encode(), Expect::Absent, None).await {
+        match self
+            .metadata
+            .put_with(priority, &key(namespace), division.encode(), Expect::Absent)
+            .await
+        {
             Ok(_) => Ok(()),
             Err(MetadataError::VersionMismatch { .. }) => {
                 Err(BrokerError::Exists(format!("Namespace {namespace}")))

@@ -13,7 +13,7 @@ use super::bundle::Bundle;
 use super::listeners::Listeners;
 use super::load::LoadFigures;
 use crate::broker::error::BrokerError;
-use crate::domain::NamespaceName;
+use crate::domain::{NamespaceName, Priority};
 use crate::metadata::{Expect, Metadata, MetadataError, Pages};
 
 /// Key prefix of broker registrations.
@@ -206,7 +206,10 @@ pub(in crate::broker) async fn depose_owners(
                 continue;
             }
             let released = OwnershipRecord::new(None, record.epoch).encode();
-            match metadata.put(&key, released, Expect::Version(found.version), None).await {
+            match metadata
+                .put_with(Priority::Critical, &key, released, Expect::Version(found.version))
+                .await
+            {
                 // After a conflict, that owner has gone as well.
                 Ok(_) | Err(MetadataError::VersionMismatch { .. }) => {}
                 Err(error) => return Err(error),

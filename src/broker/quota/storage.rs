@@ -13,7 +13,7 @@ use super::tenant::TenantFigures;
 use crate::broker::error::BrokerError;
 use crate::broker::managed_ledger;
 use crate::broker::service::Broker;
-use crate::domain::{Domain, WallTime};
+use crate::domain::{Domain, Priority, WallTime};
 use crate::metadata::{Expect, MetadataError, Pages};
 use crate::runtime::ShutdownSignal;
 
@@ -92,7 +92,7 @@ impl Broker {
         let value = Bytes::from(value.unwrap_or_default());
         let prefix = format!("{PREFIX}{tenant}/");
         let own = format!("{prefix}{:016x}", self.start_number().await?);
-        self.metadata.put(&own, value, Expect::Any, None).await?;
+        self.metadata.put_with(Priority::High, &own, value, Expect::Any).await?;
         let (mut pages, mut sum) = (Pages::new(&self.metadata, &prefix), 0);
         while let Some(page) = pages.next().await? {
             for (key, record) in page {

@@ -73,9 +73,17 @@ impl VersionRecord {
     }
 }
 
+/// Prefix of all versions; the full name of the topic follows.
+pub(super) const VERSIONS_PREFIX: &str = "/schemas/";
+
+/// Returns the topic of a version's key.
+pub(super) fn topic_of_version(key: &str) -> Option<TopicName> {
+    TopicName::parse(key.strip_prefix(VERSIONS_PREFIX)?.rsplit_once('/')?.0).ok()
+}
+
 /// Returns the prefix of a topic's versions.
 pub(super) fn versions_prefix(topic: &TopicName) -> String {
-    format!("/schemas/{topic}/")
+    format!("{VERSIONS_PREFIX}{topic}/")
 }
 
 pub(super) fn version_key(topic: &TopicName, version: u64) -> String {

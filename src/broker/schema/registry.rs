@@ -4,12 +4,12 @@
 use super::compatibility::{CompatibilityStrategy, SchemaRules, check_compatible};
 use super::definition::{DEFINITION_BYTES_MAX, Schema};
 use super::record::{
-    Summary, VersionRecord, decode_definition, definition_key, definitions_prefix,
-    encode_definition, version_key, version_of_definition, versions_prefix,
+    Summary, VERSIONS_PREFIX, VersionRecord, decode_definition, definition_key, definitions_prefix,
+    encode_definition, topic_of_version, version_key, version_of_definition, versions_prefix,
 };
 use crate::broker::error::BrokerError;
 use crate::broker::managed_ledger::compare_and_set::{CasError, compare_and_set};
-use crate::domain::{TopicName, WallTime};
+use crate::domain::{Domain, NamespaceName, TopicName, WallTime};
 use crate::metadata::{Expect, Metadata, Pages};
 use crate::reached;
 use crate::runtime::{Random, Runtime};
@@ -172,6 +172,33 @@ impl SchemaRegistry {
         Err(BrokerError::NotReady("the topic's schemas are changing".to_owned()))
     }
 
+    /// Deletes the schemas of a topic for [`Self::forget_below`]. Unlike [`Self::delete`], it also returns
+    /// the number of an earlier deletion whose versions are still stored.
+    pub async fn delete_all(&self, topic: &TopicName) -> Result<Option<u64>, BrokerError> {
+        if let Some(deletion) = self.delete(topic).await? {
+            return Ok(Some(deletion));
+        }
+        let versions = self.versions(&topic.partitioned()).await?;
+        let deletion = versions.iter().skip(1).rfind(|(_, record)| record.schema.is_none());
+        Ok(deletion.map(|(version, _)| *version))
+    }
+
+    /// Removes the schemas that are left in a namespace without topics.
+    pub async fn purge_namespace(&self, namespace: &NamespaceName) -> Result<(), BrokerError> {
+        for domain in Domain::ALL {
+            let prefix = format!("{VERSIONS_PREFIX}{}://{namespace}/", domain.as_str());
+            let (mut pages, mut last) = (Pages::new(&self.metadata, &prefix), None);
+            while let Some(page) = pages.next().await? {
+                for topic in page.iter().filter_map(|(key, _)| topic_of_version(key)) {
+                    if last.replace(topic.clone()).as_ref() != Some(&topic) {
+                        self.forget_below(&topic, self.delete_all(&topic).await?).await?;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Removes the versions below `end`, which no message carries any more. The version `end` stays,
     /// so that a new topic of this name goes on counting. Without `end` nothing was deleted.
     pub async fn forget_below(
@@ -307,7 +334,8 @@ impl SchemaRegistry {
             checksum: crc32c::crc32c(&schema.normal_form()),
             bytes: schema.definition.len(),
         };
-        // The definition first: a version without one could never be read.
+        // The definition first: a version without one could never be read. A full store refuses it, but
+        // not the small record of a version, which a deletion needs too.
         let key = definition_key(topic, version, mark);
         self.metadata.put(&key, encode_definition(schema)?, Expect::Any, None).await?;
         let created = self.create(topic, version, Some(summary), mark).await?;

@@ -175,7 +175,7 @@ fn a_sleeping_topic_is_listed_and_follows_a_new_policy() {
         let broker = &cluster.broker;
         store(&subscribed(&cluster).await, 0..3).await;
         let backlog_asleep = async || {
-            sleepers::round(&broker.served).await;
+            sleepers::round(&broker.served, false).await;
             let sums = || broker.sleeping_topics()[name().namespace()];
             let is_asleep = || broker.loaded_topics().is_empty() && sums().topics == 1;
             until("sleep", || is_asleep().then(|| sums().backlog)).await

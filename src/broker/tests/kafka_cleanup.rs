@@ -184,7 +184,7 @@ fn a_sleeping_topic_is_compacted() {
         cluster.write("a=1 a=2", None).await;
         pass(5).await;
         assert!(cluster.broker.loaded_topics().is_empty());
-        crate::broker::sleepers::round(&cluster.broker.served).await;
+        crate::broker::sleepers::round(&cluster.broker.served, false).await;
         pass(1).await;
         assert_eq!(cluster.read().await, "1a=2");
     });

@@ -35,13 +35,18 @@ impl TopicTask {
     }
 
     /// Fails if no producer with these options may join at present. Generates a missing name.
-    fn check_producer(&self, options: &mut ProducerOptions) -> Result<(), BrokerError> {
+    fn check_producer(&mut self, options: &mut ProducerOptions) -> Result<(), BrokerError> {
         if self.closing.is_some() {
             return Err(BrokerError::NotReady("the topic is closing".to_owned()));
         }
         MessageRules::of(&self.policies, &self.shared.name).check_producer(options)?;
         let name = options.name.get_or_insert_with(|| self.names.next());
         check_name("producer", name, self.config.name_bytes_max)?;
+        self.producers.report_full(name, self.now)?;
+        if options.access != AccessMode::Shared && options.topic_epoch.is_none() {
+            // Its new epoch is stored in the topic's record, which may use the reserve for deletions.
+            self.appender.check_reserve()?;
+        }
         self.check_producer_limit(name)?;
         self.check_deduplication(name)
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use super::command::Reply;
 use crate::broker::error::BrokerError;
@@ -13,11 +14,13 @@ use crate::broker::meter::Meter;
 use crate::broker::quota::Place;
 use crate::broker::shrink::shrink_map;
 use crate::broker::stats::PublisherStats;
-use crate::domain::Instant;
+use crate::domain::{Instant, StorageFull};
 use crate::runtime::prefetch;
 
 /// Producers per topic; more are refused with `ProducerBusy`.
 const PRODUCERS_MAX: usize = 10_000;
+/// The time within which a producer that returns learns that storage was full.
+const FULL_REPORTED: Duration = Duration::from_secs(5);
 
 /// Generates producer names that are unique in the cluster: `<cluster>-<start>-<count>`.
 pub(in crate::broker) struct ProducerNames {
@@ -62,6 +65,8 @@ pub(super) struct Producers {
     by_key: BTreeMap<ProducerKey, Box<ConnectedProducer>>,
     by_name: BTreeMap<String, ProducerKey>,
     next_key: u64,
+    /// Producers whose messages were refused because storage is full. At most [`PRODUCERS_MAX`].
+    refused: BTreeMap<String, (StorageFull, Instant)>,
 }
 
 impl Producers {
@@ -123,6 +128,25 @@ impl Producers {
     pub(super) fn shrink(&mut self) {
         shrink_map(&mut self.by_key);
         shrink_map(&mut self.by_name);
+    }
+
+    /// Remembers that a message of a producer was refused because storage is full.
+    pub(super) fn note_full(&mut self, key: ProducerKey, full: StorageFull, now: Instant) {
+        let Some(producer) = self.by_key.get(&key) else { return };
+        if self.refused.len() < PRODUCERS_MAX && !self.refused.contains_key(&producer.name) {
+            self.refused.insert(producer.name.clone(), (full, now));
+        }
+    }
+
+    /// Fails once for a producer that returns after [`Self::note_full`]: Pulsar's clients pass only this error
+    /// on to their pending messages. Refusing it again would make the client back off for up to a minute.
+    pub(super) fn report_full(&mut self, name: &str, now: Instant) -> Result<(), StorageFull> {
+        let refused = self.refused.remove(name).filter(|(_, at)| now.since(*at) < FULL_REPORTED);
+        refused.map_or(Ok(()), |(full, _)| Err(full))
+    }
+
+    pub(super) fn forget_old_refusals(&mut self, now: Instant) {
+        self.refused.retain(|_, (_, at)| now.since(*at) < FULL_REPORTED);
     }
 
     pub(super) fn get(&self, key: ProducerKey) -> Option<&ConnectedProducer> {

@@ -189,6 +189,9 @@ impl TopicTask {
                 self.inward.add(u64::from(messages), bytes, self.now);
                 self.shared.published.add(u64::from(messages), bytes);
             }
+            if let Err(PublishError::Full(full)) = outcome.result {
+                self.producers.note_full(key, full, self.now);
+            }
             let Some(producer) = self.producers.get_mut(key) else { continue };
             invariant!(producer.pending > 0, "an outcome of {} without a publish", producer.name);
             producer.pending -= 1;

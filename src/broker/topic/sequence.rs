@@ -47,7 +47,7 @@ impl TopicTask {
             Ok(own) => self.idempotence = Some(own),
             Err(error) => {
                 tracing::warn!(topic = %self.shared.name, %error, "the state of idempotent producers could not be opened; waiting messages are refused");
-                self.refuse_batch(&PublishError::StorageUnavailable);
+                self.refuse_batch_after(&error);
             }
         }
     }

@@ -182,6 +182,14 @@ impl TopicTask {
         }
     }
 
+    /// Refuses the entries that wait for a value of the topic's state, which was not stored.
+    pub(super) fn refuse_batch_after(&mut self, error: &ManagedLedgerError) {
+        self.refuse_batch(&match error {
+            ManagedLedgerError::Full(full) => PublishError::Full(*full),
+            _ => PublishError::StorageUnavailable,
+        });
+    }
+
     /// Refuses entries that wait for the topic's transactions, because the topic closes.
     pub(super) fn refuse_waiting(&mut self) {
         if matches!(self.transactions.state, State::Opening) {
@@ -199,7 +207,7 @@ impl TopicTask {
             Err(error) => {
                 tracing::warn!(topic = %self.shared.name, %error, "the state of transactions could not be opened; waiting messages are refused");
                 self.transactions.state = State::Unused;
-                self.refuse_batch(&PublishError::StorageUnavailable);
+                self.refuse_batch_after(&error);
             }
         }
     }

@@ -25,6 +25,8 @@ use crate::reached;
 
 /// Attempts to decide by policies that change meanwhile.
 const DECISIONS_MAX: u32 = 3;
+/// The longest time between two trims of a topic that may free space while bookies are full.
+const PAUSE_WHILE_FULL: Duration = Duration::from_secs(3);
 
 /// The topic at the start of its upkeep.
 pub(super) struct Survey {
@@ -60,6 +62,7 @@ impl TopicTask {
         if let Some(throttle) = self.throttle.used() {
             throttle.subscribe.forget_old(&self.policies, self.now);
         }
+        self.producers.forget_old_refusals(self.now);
         self.store_transactions(true);
         self.survey_acknowledging();
         let has_old = !self.old_transactions().is_empty();
@@ -85,6 +88,9 @@ impl TopicTask {
         }
         if let Some(retention) = Cleanup::of(&self.policies).and_then(|rules| rules.retention) {
             self.appender.roll_early_for(retention);
+        }
+        if self.appender.roll_early_if_full() {
+            self.trim_at = self.trim_at.min(self.now + PAUSE_WHILE_FULL);
         }
         let (ledger, store) = (self.ledger.clone(), self.policies.store());
         self.release_results();

@@ -1,6 +1,7 @@
 //! The reasons for which the state of a topic is not read or changed.
 
 use crate::broker::managed_ledger::ManagedLedgerError;
+use crate::domain::StorageFull;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(in crate::broker) enum StateError {
@@ -16,12 +17,16 @@ pub(in crate::broker) enum StateError {
     /// The stored value is not understood. Never reported as an absent value.
     #[error("damaged: {0}")]
     Damaged(String),
+    /// A new value was not stored.
+    #[error(transparent)]
+    Full(StorageFull),
 }
 
 impl From<StateError> for ManagedLedgerError {
     fn from(error: StateError) -> Self {
         match error {
             StateError::Ended => Self::Fenced,
+            StateError::Full(full) => Self::Full(full),
             other => Self::Storage(format!("the topic's state: {other}")),
         }
     }
@@ -31,6 +36,7 @@ impl From<ManagedLedgerError> for StateError {
     fn from(error: ManagedLedgerError) -> Self {
         match error {
             ManagedLedgerError::Fenced => Self::Ended,
+            ManagedLedgerError::Full(full) => Self::Full(full),
             other => Self::Failed(other.to_string()),
         }
     }

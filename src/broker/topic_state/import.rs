@@ -6,6 +6,7 @@ use super::name::StateName;
 use super::value::logged;
 use crate::broker::bundle_log::Share;
 use crate::broker::managed_ledger::ManagedLedgerError;
+use crate::domain::Priority;
 use crate::metadata::{Expect, Pages};
 
 impl TopicState {
@@ -21,8 +22,8 @@ impl TopicState {
             for (number, part) in parts.unwrap_or_default().into_iter().enumerate() {
                 let part = logged(&part, value.slot.needs_after());
                 match number {
-                    0 => share.put(name.stored(), part).await?,
-                    _ => share.add(name.stored(), part).await?,
+                    0 => share.put(name.stored(), part, Priority::Critical).await?,
+                    _ => share.add(name.stored(), part, Priority::Critical).await?,
                 }
             }
         }

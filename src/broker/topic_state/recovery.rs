@@ -66,8 +66,8 @@ async fn claim(
     let parts = newest.unwrap_or_else(|| vec![recorded]);
     // What does not fit into the record stays in its (now closed) ledger until the next write.
     let fits = parts.len() == 1 && parts[0].content.len() <= RECORD_BYTES_MAX;
-    let short = if fits { parts[0].content.clone() } else { recorded_value };
-    let mut store = Store::of_record(found.version, ledger, short.clone(), fits);
+    let short = if fits { parts[0].content.clone() } else { recorded_value.clone() };
+    let mut store = Store::of_record(found.version, ledger, recorded_value, short.clone(), fits);
     store.record(storage, name, if fits { None } else { ledger }, &short).await?;
     let needs_after = parts.last().map(|last| last.needs_after);
     let needs_after = needs_after.ok_or_else(|| StateError::Damaged("it is empty".to_owned()))?;

@@ -10,9 +10,10 @@ use super::error::StateError;
 use super::format::{self, ADDITIONS_MAX};
 use super::name::StateName;
 use super::storage::Storage;
-use crate::broker::managed_ledger::compare_and_set::{CasError, compare_and_set};
+use crate::broker::managed_ledger::compare_and_set::{CasError, compare_and_set_with};
+use crate::broker::reserve::LEDGER_BYTES_WHILE_FULL;
 use crate::broker::writer_progress::WriterProgress;
-use crate::domain::LedgerId;
+use crate::domain::{LedgerId, Priority, StorageFull};
 use crate::ledger::LedgerWriter;
 use crate::metadata::{Expect, Revision};
 use crate::{in_state, reached};
@@ -25,13 +26,24 @@ struct Open {
     writer: LedgerWriter,
     progress: Arc<WriterProgress>,
     entries: u64,
+    bytes: u64,
     /// Additions since the last whole value.
     additions: u32,
 }
 
 impl Open {
+    /// Returns whether the ledger takes another entry. All but its last entries are garbage, of which the
+    /// reserve of full bookies must not hold much.
+    fn takes_more(&self, storage: &Storage) -> bool {
+        let broker = &storage.broker;
+        self.entries < broker.config.cursor_ledger_entries_max
+            && (self.bytes < LEDGER_BYTES_WHILE_FULL
+                || !broker.ledgers.space(broker.config.cursor_quorum).is_full())
+    }
+
     async fn write(&mut self, entry: Bytes) -> Result<(), StateError> {
         let failed = |error: String| StateError::Failed(error);
+        self.bytes += entry.len() as u64;
         let entry = self.writer.append(vec![entry]).map_err(|error| failed(error.to_string()))?;
         self.entries += 1;
         self.progress.wait_for(entry).await.map_err(|end| failed(end.to_string()))
@@ -49,6 +61,8 @@ pub(super) struct Store {
     open: Option<Open>,
     /// The newest value that fits into the record.
     short: Bytes,
+    /// The value in the record.
+    recorded: Bytes,
     /// True if no later change may be stored.
     is_newest: bool,
 }
@@ -58,14 +72,16 @@ async fn write_record(
     name: &StateName,
     record: &Bytes,
     expect: Expect,
+    priority: Priority,
 ) -> Result<Revision, StateError> {
-    let (key, clock) = (storage.key(name), &storage.broker.runtime.clock);
-    let written =
-        compare_and_set(&storage.broker.metadata, clock, &key, record.clone(), expect).await;
-    written.map_err(|error| match error {
+    let (metadata, clock) = (&storage.broker.metadata, &storage.broker.runtime.clock);
+    let key = storage.key(name);
+    let written = compare_and_set_with(priority, metadata, clock, &key, record.clone(), expect);
+    let version = written.await.map_err(|error| match error {
         CasError::Conflict => StateError::Ended,
         CasError::Unknown(error) => StateError::Failed(error),
-    })
+    })?;
+    version.ok_or(StateError::Full(StorageFull::Metadata))
 }
 
 impl Store {
@@ -79,18 +95,20 @@ impl Store {
             return Err(StateError::Refused("a new value is too large"));
         }
         let record = format::record(&value, None, storage.broker.runtime.random.next());
-        let version = write_record(storage, name, &record, Expect::Absent).await?;
-        Ok(Self::of_record(version, None, value, true))
+        let version =
+            write_record(storage, name, &record, Expect::Absent, Priority::Normal).await?;
+        Ok(Self::of_record(version, None, value.clone(), value, true))
     }
 
     /// Returns the storage of a value with this record. `is_newest` if its ledger has nothing newer.
     pub(super) const fn of_record(
         version: Revision,
         ledger: Option<LedgerId>,
+        recorded: Bytes,
         short: Bytes,
         is_newest: bool,
     ) -> Self {
-        Self { version, ledger, doubtful: None, open: None, short, is_newest }
+        Self { version, ledger, doubtful: None, open: None, short, recorded, is_newest }
     }
 
     /// Stores an addition.
@@ -99,10 +117,8 @@ impl Store {
         storage: &Storage,
         addition: Bytes,
     ) -> Result<(), StateError> {
-        let takes_more = |open: &mut Open| {
-            open.additions < ADDITIONS_MAX
-                && open.entries < storage.broker.config.cursor_ledger_entries_max
-        };
+        let takes_more =
+            |open: &mut Open| open.additions < ADDITIONS_MAX && open.takes_more(storage);
         let Some(mut open) = self.open.take_if(takes_more) else {
             return Err(StateError::Refused("the value must be put again"));
         };
@@ -124,7 +140,7 @@ impl Store {
         self.is_newest = false;
         let is_short = value.len() <= RECORD_BYTES_MAX;
         let is_written = match self.open.take() {
-            Some(mut open) if open.entries < storage.broker.config.cursor_ledger_entries_max => {
+            Some(mut open) if open.takes_more(storage) => {
                 let written = open.write(value.clone()).await;
                 open.additions = 0;
                 self.open = written.is_ok().then_some(open);
@@ -132,7 +148,13 @@ impl Store {
             }
             _ => false,
         };
-        if !is_written {
+        let broker = &storage.broker;
+        let lacks_reserve =
+            || broker.ledgers.check_space(broker.config.cursor_quorum, Priority::High).is_err();
+        if !is_written && is_short && lacks_reserve() {
+            reached!("state: stored in its record because bookies are full");
+            self.replace_record(storage, name, None, &value, Priority::High).await?;
+        } else if !is_written {
             let recorded = if is_short { value.clone() } else { self.short.clone() };
             self.roll(storage, name, &value, &recorded).await?;
         }
@@ -157,11 +179,12 @@ impl Store {
         let created = storage
             .broker
             .ledgers
+            .with_priority(Priority::High)
             .create(storage.broker.config.cursor_quorum, &purpose, events)
             .await;
         let writer = created.map_err(|error| StateError::Failed(error.to_string()))?;
         let ledger = writer.ledger();
-        let mut open = Open { writer, progress, entries: 0, additions: 0 };
+        let mut open = Open { writer, progress, entries: 0, bytes: 0, additions: 0 };
         let mut written = open.write(value.clone()).await;
         if written.is_ok() {
             written = self.record(storage, name, Some(ledger), recorded).await;
@@ -178,13 +201,33 @@ impl Store {
         written
     }
 
-    /// Writes the record, naming `ledger`, and deletes the ledger it named before.
+    /// Writes the record with a value that `ledger` has too, or else the ledger that it names now. If the
+    /// metadata store is full, the record keeps its older value and names that ledger.
     pub(super) async fn record(
         &mut self,
         storage: &Storage,
         name: &StateName,
         ledger: Option<LedgerId>,
         value: &Bytes,
+    ) -> Result<(), StateError> {
+        match self.replace_record(storage, name, ledger, value, Priority::Normal).await {
+            Err(StateError::Full(_)) => {
+                reached!("state: the record keeps an older value because metadata is full");
+                let (ledger, value) = (ledger.or(self.ledger), self.recorded.clone());
+                self.replace_record(storage, name, ledger, &value, Priority::Critical).await
+            }
+            written => written,
+        }
+    }
+
+    /// Writes the record, naming `ledger`, and deletes the ledger it named before.
+    async fn replace_record(
+        &mut self,
+        storage: &Storage,
+        name: &StateName,
+        ledger: Option<LedgerId>,
+        value: &Bytes,
+        priority: Priority,
     ) -> Result<(), StateError> {
         if let Some((record, named)) = self.doubtful.clone() {
             let found = storage.broker.metadata.get(&storage.key(name)).await;
@@ -197,8 +240,8 @@ impl Store {
         }
         let record = format::record(value, ledger, storage.broker.runtime.random.next());
         let expect = Expect::Version(self.version);
-        match write_record(storage, name, &record, expect).await {
-            Ok(version) => self.version = version,
+        match write_record(storage, name, &record, expect, priority).await {
+            Ok(version) => (self.version, self.recorded) = (version, value.clone()),
             Err(error) => {
                 if matches!(error, StateError::Failed(_)) {
                     self.doubtful = Some((record, ledger));

@@ -14,7 +14,7 @@ use super::storage::Storage;
 use super::store::Store;
 use crate::broker::bundle_log::Share;
 use crate::broker::managed_ledger::{BEFORE_ALL, ManagedLedgerError};
-use crate::domain::{EntryId, LedgerId, Position};
+use crate::domain::{EntryId, LedgerId, Position, Priority};
 use crate::metadata::{Expect, MetadataError};
 use crate::reached;
 use crate::runtime::Mutex;
@@ -145,6 +145,11 @@ impl StateValue {
                 self.forget();
             }),
         };
+        // After any failure of storage, users put the whole value again.
+        let written = written.map_err(|error| match error {
+            StateError::Full(full) => StateError::Failed(full.to_string()),
+            error => error,
+        });
         match &written {
             Ok(()) => *self.slot.needs_after.lock() = needs_after,
             Err(StateError::Ended) => {
@@ -239,7 +244,7 @@ impl Backing {
         needs_after: Position,
     ) -> Result<Self, StateError> {
         if let Some(share) = storage.share().cloned() {
-            share.put(name.stored(), logged(&value, Some(needs_after))).await?;
+            share.put(name.stored(), logged(&value, Some(needs_after)), Priority::High).await?;
             return Ok(Self::Shared { share, room: 0 });
         }
         let store = Store::create(storage, name, value).await?;
@@ -262,7 +267,7 @@ impl Backing {
             Self::Own(store) => store.put(storage, name, value).await,
             Self::Shared { share, room } => {
                 *room = 0;
-                share.put(name.stored(), logged(&value, needs_after)).await?;
+                share.put(name.stored(), logged(&value, needs_after), Priority::High).await?;
                 *room = ADDITIONS_MAX;
                 Ok(())
             }
@@ -280,8 +285,10 @@ impl Backing {
             Self::Own(store) => store.add(storage, addition).await,
             Self::Shared { room: 0, .. } => Err(StateError::Refused("the value must be put again")),
             Self::Shared { share, room } => {
-                *room -= 1;
-                Ok(share.add(name.stored(), logged(&addition, needs_after)).await?)
+                let before = std::mem::take(room);
+                share.add(name.stored(), logged(&addition, needs_after), Priority::High).await?;
+                *room = before - 1;
+                Ok(())
             }
         }
     }

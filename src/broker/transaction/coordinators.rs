@@ -30,10 +30,8 @@ pub(in crate::broker) fn groups_topic() -> Option<TopicName> {
 
 /// Returns whether a topic holds the records of a coordinator, so that no client may use it.
 pub(in crate::broker) fn is_internal(name: &TopicName) -> bool {
-    let namespace = name.namespace();
     (name.local().starts_with(TOPIC) || name.local().starts_with(GROUPS_TOPIC))
-        && namespace.tenant == "pulsar"
-        && namespace.namespace == "system"
+        && name.namespace().is_system()
 }
 
 /// A coordinator, if it runs. Locked while it is opened.

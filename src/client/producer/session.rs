@@ -391,7 +391,7 @@ impl Session {
         }
         let clock = self.client.runtime().clock.clone();
         let give_up = clock.now() + self.options.send_limit;
-        let mut attempt = 0;
+        let (mut attempt, mut was_blocked) = (0, false);
         loop {
             attempt += 1;
             self.client.back_off(attempt).await;
@@ -415,6 +415,12 @@ impl Session {
                 }
                 Err(error) if error.is_transient() && clock.now() < give_up => {
                     tracing::debug!(topic = %self.topic, %error, "producer not open again yet");
+                }
+                // A broker whose storage is full refuses once, to fail the pending messages.
+                Err(error) if error.is_over_quota() && !was_blocked => {
+                    was_blocked = true;
+                    let failed = Err(SendError::Unknown(format!("cannot send again: {error}")));
+                    self.pending.drain(..).for_each(|pending| pending.resolve(&failed));
                 }
                 Err(error) => {
                     self.die(&SendError::Unknown(format!("cannot open again: {error}")));

@@ -6,6 +6,7 @@ use axum::extract::State;
 use http::StatusCode;
 
 use super::AdminState;
+use super::paths::Query;
 use super::refusal::Refusal;
 use super::table::{GET, Table};
 use crate::access::Right;
@@ -15,6 +16,7 @@ pub(super) fn routes() -> Table {
     Table::default()
         .add(GET, "/health/live", "Answers while the process runs", live)
         .add(GET, "/health/ready", ready_summary, ready)
+        .query("allowReadOnly", "true: also while bookies are too full to take messages")
         .add(
             GET,
             "/health/safe-to-restart",
@@ -31,9 +33,13 @@ async fn live() -> &'static str {
 }
 
 /// Answers 200 when the node is ready, else 503 with the reason.
-async fn ready(State(state): State<Arc<AdminState>>) -> Result<&'static str, Refusal> {
+async fn ready(
+    State(state): State<Arc<AdminState>>,
+    query: Query,
+) -> Result<&'static str, Refusal> {
     match state.health.ready() {
         Ok(()) => Ok("ok"),
+        Err(_) if query.flag("allowReadOnly") && state.health.is_read_only() => Ok("read-only"),
         Err(reason) => Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, reason)),
     }
 }

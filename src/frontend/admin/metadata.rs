@@ -63,6 +63,10 @@ pub struct GroupView {
     pub committed: u64,
     /// The index of the last log entry.
     pub last: u64,
+    /// The size of the store.
+    pub bytes: u64,
+    /// The size at which it is full.
+    pub limit: u64,
     pub members: Vec<MemberRow>,
 }
 

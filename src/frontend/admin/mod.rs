@@ -135,6 +135,10 @@ impl AdminConfig {
 pub trait Health: Send + Sync {
     /// Returns `Ok` when the node is ready, else the reason for the operator.
     fn ready(&self) -> Result<(), String>;
+    /// Returns whether the node serves consumers and administrators, while bookies take no messages.
+    fn is_read_only(&self) -> bool {
+        false
+    }
     /// Returns `Ok` if the cluster keeps its data and goes on when this node is stopped now, else the
     /// reason for the operator.
     async fn safe_to_restart(&self) -> Result<(), String>;

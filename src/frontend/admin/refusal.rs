@@ -109,6 +109,7 @@ impl From<BrokerError> for Refusal {
             | BrokerError::EncryptionRequired(_) => StatusCode::METHOD_NOT_ALLOWED,
             BrokerError::NotServed(_) | BrokerError::NotReady(_) => StatusCode::SERVICE_UNAVAILABLE,
             BrokerError::Metadata(_) | BrokerError::Storage(_) => StatusCode::INTERNAL_SERVER_ERROR,
+            BrokerError::Full(_) => StatusCode::INSUFFICIENT_STORAGE,
         };
         // Tools compare these texts.
         let reason = match &error {

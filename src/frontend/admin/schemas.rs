@@ -170,10 +170,15 @@ async fn remove(
     TopicPath(name): TopicPath,
     query: Query,
 ) -> Result<Json<Value>, Refusal> {
-    let schemas = state.broker()?.schemas();
-    let deleted = schemas.delete(&name).await?;
+    let (broker, force) = (state.broker()?, query.flag("force"));
+    let schemas = broker.schemas();
+    let deleted =
+        if force { schemas.delete_all(&name).await? } else { schemas.delete(&name).await? };
     let version = deleted.ok_or_else(|| Refusal::missing("Schema not found"))?;
-    if query.flag("force") {
+    // Without a topic, no message needs the definitions.
+    let topic = name.partitioned();
+    if force || matches!(broker.partitions(&topic, false).await, Err(BrokerError::TopicNotFound(_)))
+    {
         schemas.forget_below(&name, deleted).await?;
     }
     Ok(Json(json!({ "version": version })))

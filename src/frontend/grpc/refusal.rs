@@ -112,6 +112,7 @@ impl From<BrokerError> for Refusal {
             | BrokerError::ProducerBusy(_)
             | BrokerError::ProducerFenced(_)
             | BrokerError::BacklogExceeded { .. }
+            | BrokerError::Full(_)
             | BrokerError::OverQuota { .. } => Self::limit(message),
             BrokerError::NotServed(_) | BrokerError::NotReady(_) | BrokerError::Metadata(_) => {
                 Self::not_ready(message)
@@ -161,7 +162,10 @@ impl From<MetadataError> for Refusal {
 impl From<CreateError> for Refusal {
     fn from(error: CreateError) -> Self {
         // A record that is left behind contains nothing and has no writer.
-        Self::not_ready(error.to_string()).rejected()
+        match error {
+            CreateError::Full(_) => Self::limit(error.to_string()).rejected(),
+            _ => Self::not_ready(error.to_string()).rejected(),
+        }
     }
 }
 

@@ -103,7 +103,9 @@ impl From<PublishError> for Refusal {
             // The retry asks the coordinator, which knows whether the producer is fenced.
             PublishError::TransactionEnded => ErrorCode::NOT_ENOUGH_REPLICAS,
             PublishError::TransactionRefused(_) => ErrorCode::INVALID_TXN_STATE,
-            PublishError::Terminated
+            // After a code that they retry, clients would report only a time-out.
+            PublishError::Full(_)
+            | PublishError::Terminated
             | PublishError::NotEncrypted
             | PublishError::WrongNumber { .. }
             | PublishError::StaleToken { .. } => ErrorCode::POLICY_VIOLATION,

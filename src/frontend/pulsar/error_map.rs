@@ -30,7 +30,8 @@ pub(super) const fn of_broker(error: &BrokerError) -> ServerError {
         BrokerError::BacklogExceeded { waits: true, .. } => {
             ServerError::ProducerBlockedQuotaExceededError
         }
-        BrokerError::BacklogExceeded { waits: false, .. } => {
+        // With this code clients fail their pending messages, and go on reconnecting.
+        BrokerError::BacklogExceeded { waits: false, .. } | BrokerError::Full(_) => {
             ServerError::ProducerBlockedQuotaExceededException
         }
         BrokerError::TopicExists(_)
@@ -50,6 +51,9 @@ pub(super) const fn of_broker(error: &BrokerError) -> ServerError {
 pub(super) const fn of_publish(error: &PublishError) -> Option<ServerError> {
     match error {
         PublishError::TopicMoved | PublishError::ProducerClosed => None,
+        // After any error of a publish, some clients drop the connection with its consumers and send the
+        // message again. So the topic gives the reason when the producer returns.
+        PublishError::Full(_) => None,
         PublishError::Terminated => Some(ServerError::TopicTerminatedError),
         PublishError::TooManyPending => Some(ServerError::ServiceNotReady),
         PublishError::TooLarge(_) => Some(ServerError::NotAllowedError),

@@ -11,11 +11,13 @@ use super::machine::{RecoveredEnd, RecoveryEffect, RecoveryMachine};
 use super::record::{Claim, claim, close};
 use super::trace::Trace;
 use crate::domain::{
-    AddAnswer, AddBatch, AddSink, BookieId, Entry, EntryId, LastAddConfirmed, LedgerId, ReadError,
+    AddAnswer, AddBatch, AddSink, BookieId, Entry, EntryId, LastAddConfirmed, LedgerId, Priority,
+    ReadError,
 };
 use crate::ledger::ensemble::{Spread, choose_replacements};
 use crate::ledger::records::Records;
 use crate::ledger::repair::Reporter;
+use crate::ledger::reserve::{Need, WithReserve};
 use crate::ledger::{
     BookiePool, ClosedLedger, LEDGER_IDS, LedgerConfig, LedgerRecord, RecoveryError,
 };
@@ -225,8 +227,10 @@ impl Attempt<'_> {
                 let Recoverer { bookies, config, random, .. } = self.recoverer;
                 let ensemble = self.machine.ensemble();
                 let spread = Spread { quorum: self.record.quorum, racks_min: config.racks_min };
-                let found =
-                    choose_replacements(bookies.as_ref(), spread, &ensemble, &failed, random);
+                let need = Need::of(self.record.quorum, config);
+                let bookies =
+                    WithReserve { pool: Arc::clone(bookies), need, priority: Priority::Critical };
+                let found = choose_replacements(&bookies, spread, &ensemble, &failed, random);
                 self.machine.replace(&found);
                 self.trace.replaced(&found, &self.machine);
             }
@@ -239,6 +243,7 @@ impl Attempt<'_> {
             ledger: self.record.ledger,
             creator: self.record.creator,
             recovery: true,
+            priority: Priority::Critical,
             entries,
         };
         let sink: Arc<dyn AddSink> = Arc::<AnswerSink>::clone(&self.sink);

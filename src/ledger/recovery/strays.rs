@@ -7,7 +7,9 @@
 use std::sync::Arc;
 
 use super::driver::{AnswerSink, Recoverer};
-use crate::domain::{AddBatch, AddSink, BookieId, Entry, EntryId, ReadError, ReadRequest};
+use crate::domain::{
+    AddBatch, AddSink, BookieId, Entry, EntryId, Priority, ReadError, ReadRequest,
+};
 use crate::ledger::ensemble::Striping;
 use crate::ledger::{Fragment, LedgerRecord, RecoveryError};
 use crate::reached;
@@ -103,7 +105,8 @@ impl Recoverer {
             let held = entries.iter().filter(|entry| striping.holds(position, entry.entry));
             let entries = held.cloned().collect();
             let sink: Arc<dyn AddSink> = Arc::<AnswerSink>::clone(&sink);
-            let batch = AddBatch { ledger, creator, recovery: true, entries };
+            let batch =
+                AddBatch { ledger, creator, recovery: true, priority: Priority::Critical, entries };
             self.bookies.bookie(*bookie).add(batch, sink);
         }
         let needed = fragment.ensemble.len() - (quorum.write - quorum.ack) as usize;

@@ -14,7 +14,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::{RemoteBookie, RemoteBookieConfig};
 use crate::domain::{
     AddAnswer, AddBatch, AddError, AddSink, BookieId, CreatorToken, Entry, EntryId, LedgerId,
-    ReadError, ReadRequest,
+    Priority, ReadError, ReadRequest,
 };
 use crate::ledger::BookieClient;
 use crate::rpc::bookie_messages::{batch_from_wire, entry_to_wire};
@@ -130,7 +130,13 @@ fn entry(ledger: LedgerId, entry: i64, bytes: usize) -> Entry {
 fn batch(ledger: u64, first: i64, count: i64, bytes: usize) -> AddBatch {
     let ledger = LedgerId(ledger);
     let entries = (first..first + count).map(|id| entry(ledger, id, bytes)).collect();
-    AddBatch { ledger, creator: CreatorToken(1), recovery: false, entries }
+    AddBatch {
+        ledger,
+        creator: CreatorToken(1),
+        recovery: false,
+        priority: Priority::Normal,
+        entries,
+    }
 }
 
 async fn fake(runtime: &Runtime) -> (String, Shutdown) {

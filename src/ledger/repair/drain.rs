@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::domain::BookieId;
+use crate::domain::{BookieId, Priority};
 use crate::ledger::LedgerRecord;
 use crate::metadata::{Expect, Metadata, MetadataError, Pages, Versioned};
 
@@ -116,7 +116,10 @@ impl Drains {
         let value = serde_json::to_vec(record)
             .map_err(|error| MetadataError::Refused(error.to_string()))?;
         let key = DrainRecord::key(record.bookie);
-        self.metadata.put(&key, Bytes::from(value), expect, None).await.map(|_| ())
+        self.metadata
+            .put_with(Priority::Critical, &key, Bytes::from(value), expect)
+            .await
+            .map(|_| ())
     }
 }
 

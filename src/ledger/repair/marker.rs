@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::domain::{BookieId, EntryId, LedgerId};
+use crate::domain::{BookieId, EntryId, LedgerId, Priority};
 use crate::metadata::{Expect, Metadata, MetadataError, Pages, Revision};
 use crate::reached;
 
@@ -114,7 +114,7 @@ impl Markers {
             }
             let value = serde_json::to_vec(&marker)
                 .map_err(|error| MetadataError::Refused(error.to_string()))?;
-            match self.metadata.put(&key, Bytes::from(value), expect, None).await {
+            match self.metadata.put_with(Priority::High, &key, Bytes::from(value), expect).await {
                 Ok(_) => return Ok(()),
                 Err(MetadataError::VersionMismatch { .. } | MetadataError::OutcomeUnknown(_)) => {
                     reached!("repair: a marker was written by another at once");

@@ -6,6 +6,7 @@
 //! the bookies, and their answers reach the topic, without another task having to wake up.
 
 use std::collections::VecDeque;
+use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -19,10 +20,13 @@ use super::handle::LedgerWriter;
 use super::machine::{ChangeOutcome, WriterEffect, WriterMachine, WriterSettings};
 use super::observer::{Confirmation, WriterObserver};
 use super::timers::Timers;
-use crate::domain::{AddAnswer, AddBatch, AddError, AddSink, BookieId, EntryId, Instant, LedgerId};
+use crate::domain::{
+    AddAnswer, AddBatch, AddError, AddSink, BookieId, EntryId, Instant, LedgerId, Priority,
+};
 use crate::ledger::ensemble::{Listed, Spread, choose_replacements};
 use crate::ledger::records::Records;
 use crate::ledger::repair::Reporter;
+use crate::ledger::reserve::Need;
 use crate::ledger::{
     AppendRefused, BookiePool, LedgerConfig, LedgerRecord, WriterEnd, WriterEvents,
 };
@@ -76,6 +80,7 @@ pub(in crate::ledger) fn start(
         records: records.clone(),
         bookies: Arc::clone(bookies),
         spread: Spread { quorum: record.quorum, racks_min: config.racks_min },
+        need: Need::of(record.quorum, config),
         read_timeout: config.read_timeout,
         events,
         observer: config.observer.clone(),
@@ -105,6 +110,8 @@ pub(super) struct Turns {
     pub(super) ledger: LedgerId,
     this: Weak<Self>,
     reporter: Arc<Reporter>,
+    /// The number of the priority with which entries are sent.
+    pub(super) priority: AtomicU8,
     /// Held briefly, never during a turn.
     state: Mutex<State>,
 }
@@ -121,6 +128,7 @@ impl Turns {
             ledger,
             this: this.clone(),
             reporter,
+            priority: AtomicU8::new(0),
             state: Mutex::new(state),
         })
     }
@@ -218,6 +226,7 @@ struct Driver {
     records: Records,
     bookies: Arc<dyn BookiePool>,
     spread: Spread,
+    need: Need,
     read_timeout: Duration,
     events: Arc<dyn WriterEvents>,
     observer: WriterObserver,
@@ -297,10 +306,12 @@ impl Driver {
     fn perform(&mut self, effect: WriterEffect, now: Instant, turns: &Arc<Turns>) {
         match effect {
             WriterEffect::Send { bookie, entries } => {
+                let priority = Priority::of_number(turns.priority.load(Ordering::Relaxed).into());
                 let batch = AddBatch {
                     ledger: self.ledger,
                     creator: self.record.creator,
                     recovery: false,
+                    priority: self.need.priority_at(self.bookies.as_ref(), bookie, priority),
                     entries,
                 };
                 let sink: Arc<dyn AddSink> = Arc::<Turns>::clone(turns);

@@ -1,6 +1,7 @@
 //! The writer of a ledger, as used by the broker.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use tokio::sync::oneshot;
@@ -8,7 +9,7 @@ use tokio::sync::oneshot;
 use super::close::close_record;
 use super::driver::{Input, Turns};
 use super::fence_check::FenceCheck;
-use crate::domain::{EntryId, LedgerId};
+use crate::domain::{EntryId, LedgerId, Priority};
 use crate::in_state;
 use crate::ledger::records::Records;
 use crate::ledger::{AppendRefused, CloseError, ClosedLedger, LedgerConfig};
@@ -34,6 +35,11 @@ impl LedgerWriter {
     /// window is accepted when nothing is pending.
     pub fn append(&self, payloads: Vec<Bytes>) -> Result<EntryId, AppendRefused> {
         self.turns.append(payloads, &self.config)
+    }
+
+    /// Sets the priority of all entries that are sent from now on, including those that are sent again.
+    pub fn set_priority(&self, priority: Priority) {
+        self.turns.priority.store(priority.number(), Ordering::Relaxed);
     }
 
     pub fn prefetch(&self) {

@@ -8,6 +8,7 @@ use tonic::Status;
 
 use super::watch::RemoteWatch;
 use super::{Client, RemoteMetadata};
+use crate::domain::Priority;
 use crate::metadata::wire::{check_failure, expect_to_wire, pair_from_wire};
 use crate::metadata::{
     Expect, MetadataClient, MetadataError, Revision, SessionId, Versioned, WatchStream,
@@ -32,6 +33,33 @@ async fn list(mut client: Client, request: wire::ListRequest) -> Result<wire::Li
 fn number(answer: wire::ChangeAnswer) -> Result<u64, MetadataError> {
     check_failure(answer.failure)?;
     Ok(answer.number)
+}
+
+impl RemoteMetadata {
+    async fn send_put(
+        &self,
+        priority: Priority,
+        key: &str,
+        value: Bytes,
+        expect: Expect,
+        session: Option<SessionId>,
+    ) -> Result<Revision, MetadataError> {
+        let request = wire::PutRequest {
+            key: key.to_owned(),
+            value,
+            expect: expect_to_wire(expect),
+            session: session.map_or(0, |session| session.0),
+            id: None,
+            priority: priority.number().into(),
+        };
+        let answer = self
+            .change(|mut client, id| {
+                let request = wire::PutRequest { id: Some(id), ..request.clone() };
+                Box::pin(async move { Ok(client.put(request).await?.into_inner()) })
+            })
+            .await?;
+        number(answer).map(Revision)
+    }
 }
 
 #[async_trait]
@@ -70,20 +98,17 @@ impl MetadataClient for RemoteMetadata {
         expect: Expect,
         session: Option<SessionId>,
     ) -> Result<Revision, MetadataError> {
-        let request = wire::PutRequest {
-            key: key.to_owned(),
-            value,
-            expect: expect_to_wire(expect),
-            session: session.map_or(0, |session| session.0),
-            id: None,
-        };
-        let answer = self
-            .change(|mut client, id| {
-                let request = wire::PutRequest { id: Some(id), ..request.clone() };
-                Box::pin(async move { Ok(client.put(request).await?.into_inner()) })
-            })
-            .await?;
-        number(answer).map(Revision)
+        self.send_put(Priority::Normal, key, value, expect, session).await
+    }
+
+    async fn put_with(
+        &self,
+        priority: Priority,
+        key: &str,
+        value: Bytes,
+        expect: Expect,
+    ) -> Result<Revision, MetadataError> {
+        self.send_put(priority, key, value, expect, None).await
     }
 
     async fn delete(&self, key: &str, expect: Expect) -> Result<(), MetadataError> {

@@ -4,9 +4,13 @@ use std::collections::BTreeMap;
 
 use super::driver::Driver;
 use super::waiters::Waiter;
+use crate::domain::Space;
 use crate::metadata::MetadataError;
 use crate::metadata::consensus::{Entry, Index, Payload, Ticket};
 use crate::metadata::store::{Done, decode_group};
+
+/// More space is logged only if this part of the store is free too: one at its limit crosses it often.
+const LOG_MARGIN_PART: u64 = 1000;
 
 /// Results of applied entries, until their requests are answered.
 pub(super) type Results = BTreeMap<Index, Result<Done, MetadataError>>;
@@ -45,7 +49,40 @@ impl Driver {
             self.results.insert(entry.index, result);
         }
         visible.watches.dispatch(&events);
+        let bytes = visible.store.bytes();
+        drop(visible);
+        self.note_size(bytes);
         Ok(())
+    }
+
+    /// Publishes the size of the store, and logs a change of the space left.
+    fn note_size(&mut self, bytes: u64) {
+        self.shared.status().store_bytes = bytes;
+        let capacity = self.config.capacity;
+        let with_margin = capacity.space(bytes + capacity.0 / LOG_MARGIN_PART);
+        let space = capacity.space(bytes).max(with_margin.min(self.logged_space));
+        if std::mem::replace(&mut self.logged_space, space) == space {
+            return;
+        }
+        let limit = capacity.0;
+        match space {
+            Space::Enough => tracing::info!(bytes, limit, "the metadata store has space again"),
+            Space::Low => tracing::warn!(
+                bytes,
+                limit,
+                "the metadata store is full: new topics, subscriptions, schemas and ledgers are refused"
+            ),
+            Space::Scarce => tracing::error!(
+                bytes,
+                limit,
+                "the metadata store is full, and its reserve for cursors is used up"
+            ),
+            Space::Exhausted => tracing::error!(
+                bytes,
+                limit,
+                "the metadata store is full, and its whole reserve is used up"
+            ),
+        }
     }
 
     /// Answers a proposal with the result of applying it.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::Observer;
 use crate::domain::MEBIBYTE;
 use crate::metadata::consensus::{MemberId, Membership, Settings, TimerSettings};
+use crate::metadata::store::Capacity;
 use crate::rpc::ChannelConfig;
 
 /// Limits of a member's log and snapshot transfers.
@@ -53,6 +54,7 @@ pub struct ReplicatedConfig {
     /// Heartbeat interval and election timeout.
     pub timers: TimerSettings,
     pub limits: MemberLimits,
+    pub capacity: Capacity,
     /// The longest step of logical time.
     pub tick: Duration,
     /// The maximum number of messages and requests queued for the driver; senders wait beyond it.
@@ -93,6 +95,7 @@ impl ReplicatedConfig {
             settings: Settings::default(),
             timers: TimerSettings::default(),
             limits: MemberLimits::default(),
+            capacity: Capacity::default(),
             tick: Duration::from_millis(500),
             queue_length: 4096,
             queue_bytes: 16 * MEBIBYTE as usize,

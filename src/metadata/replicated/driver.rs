@@ -19,7 +19,7 @@ use super::request::Request;
 use super::shared::{Ended, Shared};
 use super::storage::Storage;
 use super::waiters::{Waiter, Waiters, refused};
-use crate::domain::Instant;
+use crate::domain::{Instant, Space};
 use crate::invariant::states::Inside;
 use crate::metadata::MetadataError;
 use crate::metadata::consensus::{
@@ -45,6 +45,8 @@ pub(super) struct Driver {
     /// The parts received of a snapshot.
     pub(super) incoming: Vec<u8>,
     pub(super) results: Results,
+    /// The space of the store as last logged.
+    pub(super) logged_space: Space,
     pub(super) timers: Timers,
     draws: Random,
     inbox: Mailbox<Request>,
@@ -109,6 +111,7 @@ impl Driver {
             observed: now,
             led_until: now,
             is_current: false,
+            logged_space: Space::Enough,
             without_leader: None,
             in_joint_membership: None,
         };

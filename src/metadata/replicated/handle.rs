@@ -17,8 +17,9 @@ use super::request::Request;
 use super::service::{ConsensusService, MemberServer};
 use super::shared::{MemberStatus, Shared, Visible};
 use super::storage::Storage;
+use crate::domain::Priority;
 use crate::metadata::consensus::{Machine, MemberId, Membership, Restored};
-use crate::metadata::store::{Command, Done, Store, WatchQueue, check_key, check_list};
+use crate::metadata::store::{Capacity, Command, Done, Store, WatchQueue, check_key, check_list};
 use crate::metadata::{
     Expect, MetadataClient, MetadataError, MetadataStartError, Revision, SessionId, Versioned,
     WatchEvent, WatchStream,
@@ -40,6 +41,7 @@ pub struct ReplicatedMetadata {
     identity: MemberIdentity,
     room: Arc<Semaphore>,
     queue_bytes: usize,
+    capacity: Capacity,
     stop: Shutdown,
 }
 
@@ -77,13 +79,15 @@ impl ReplicatedMetadata {
             last: machine.log().last_index(),
             membership: machine.log().membership().clone(),
             matched: BTreeMap::new(),
+            store_bytes: opened.store.bytes(),
+            capacity: config.capacity,
         };
         let shared = Arc::new(Shared::new(opened.store, status));
         let (requests, inbox) = mailbox(config.queue_length.max(1));
         let stop = Shutdown::new();
         // One permit is one byte; tokio's semaphores hold fewer than 2^32 permits.
         let queue_bytes = config.queue_bytes.clamp(1, u32::MAX as usize >> 3);
-        let id = config.id;
+        let (id, capacity) = (config.id, config.capacity);
         let beginning = Beginning {
             machine,
             storage: opened.storage,
@@ -96,7 +100,7 @@ impl ReplicatedMetadata {
         runtime.tasks.spawn("metadata member", driver.run());
         let room = Arc::new(Semaphore::new(queue_bytes));
         let clock = runtime.clock.clone();
-        Ok(Self { id, shared, requests, clock, identity, room, queue_bytes, stop })
+        Ok(Self { id, shared, requests, clock, identity, room, queue_bytes, capacity, stop })
     }
 
     /// Returns the service that receives messages from other members.
@@ -245,6 +249,20 @@ impl ReplicatedMetadata {
         Ok(StoreWatch { stream: Box::new(queue), is_resumed, began_at: store.revision() })
     }
 
+    /// Returns a put with this member's limit for its priority. Keys under a session are registrations and
+    /// locks, which may use the whole reserve.
+    pub(in crate::metadata) fn put_command(
+        &self,
+        priority: Priority,
+        key: String,
+        value: Bytes,
+        expect: Expect,
+        session: Option<SessionId>,
+    ) -> Command {
+        let priority = if session.is_some() { Priority::Critical } else { priority };
+        Command::Put { key, value, expect, session, store_bytes_max: self.capacity.limit(priority) }
+    }
+
     pub(in crate::metadata) async fn change(
         &self,
         command: Command,
@@ -304,10 +322,18 @@ impl MetadataClient for ReplicatedMetadata {
         expect: Expect,
         session: Option<SessionId>,
     ) -> Result<Revision, MetadataError> {
-        match self.change(Command::Put { key: key.to_owned(), value, expect, session }).await? {
-            Done::Written(version) => Ok(version),
-            other => Err(unexpected(other)),
-        }
+        let put = self.put_command(Priority::Normal, key.to_owned(), value, expect, session);
+        written(self.change(put).await?)
+    }
+
+    async fn put_with(
+        &self,
+        priority: Priority,
+        key: &str,
+        value: Bytes,
+        expect: Expect,
+    ) -> Result<Revision, MetadataError> {
+        written(self.change(self.put_command(priority, key.to_owned(), value, expect, None)).await?)
     }
 
     async fn delete(&self, key: &str, expect: Expect) -> Result<(), MetadataError> {
@@ -339,6 +365,13 @@ impl MetadataClient for ReplicatedMetadata {
 
     async fn close_session(&self, session: SessionId) -> Result<(), MetadataError> {
         self.change(Command::CloseSession { session }).await.map(|_| ())
+    }
+}
+
+fn written(done: Done) -> Result<Revision, MetadataError> {
+    match done {
+        Done::Written(version) => Ok(version),
+        other => Err(unexpected(other)),
     }
 }
 

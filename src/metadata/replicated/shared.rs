@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::metadata::consensus::{Index, MemberId, Membership, Role, Term};
-use crate::metadata::store::{Store, Watches};
+use crate::metadata::store::{Capacity, Store, Watches};
 use crate::runtime::{Mutex, MutexGuard, Watched};
 
 pub(super) struct Visible {
@@ -30,6 +30,10 @@ pub struct MemberStatus {
     /// The highest index at which each other member's log is known to match; empty unless this
     /// member leads.
     pub matched: BTreeMap<MemberId, Index>,
+    /// The size of the applied state.
+    pub store_bytes: u64,
+    /// As configured on this member. That of the leader is in force.
+    pub capacity: Capacity,
 }
 
 /// The reason no more changes are accepted.

@@ -367,6 +367,7 @@ async fn write_former(runtime: &Runtime) {
         value: value(number),
         expect: Expect::Absent,
         session: None,
+        store_bytes_max: u64::MAX,
     };
     let mut store = Store::new();
     let mut log = LogFile::create(disk, folder, 7, 1).await.unwrap();

@@ -23,6 +23,7 @@ enum Kept {
     Mismatch(Option<Revision>),
     SessionExpired,
     Refused(String),
+    Full,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -93,6 +94,7 @@ impl Clients {
             Err(MetadataError::VersionMismatch { found, .. }) => Kept::Mismatch(*found),
             Err(MetadataError::SessionExpired) => Kept::SessionExpired,
             Err(MetadataError::Refused(reason)) => Kept::Refused(reason.clone()),
+            Err(MetadataError::Full) => Kept::Full,
             Err(error) => Kept::Refused(error.to_string()),
         };
         if let Some(client) = self.clients.get_mut(&id.client) {
@@ -149,6 +151,7 @@ impl Kept {
             }
             Self::SessionExpired => Err(MetadataError::SessionExpired),
             Self::Refused(reason) => Err(MetadataError::Refused(reason.clone())),
+            Self::Full => Err(MetadataError::Full),
         }
     }
 
@@ -162,6 +165,7 @@ impl Kept {
             Self::Mismatch(found) => Kind::Mismatch(found.map_or(0, |version| version.0)),
             Self::SessionExpired => Kind::SessionExpired(true),
             Self::Refused(reason) => Kind::Refused(reason.clone()),
+            Self::Full => Kind::Full(true),
         };
         wire::SnapshotAnswer { sequence: *sequence, answer: Some(answer) }
     }
@@ -176,6 +180,7 @@ impl Kept {
             Kind::Mismatch(found) => Self::Mismatch((found != 0).then_some(Revision(found))),
             Kind::SessionExpired(_) => Self::SessionExpired,
             Kind::Refused(reason) => Self::Refused(reason),
+            Kind::Full(_) => Self::Full,
         };
         Ok((answer.sequence, kept))
     }

@@ -25,6 +25,9 @@ pub enum Command {
         expect: Expect,
         /// The session that the key ends with.
         session: Option<SessionId>,
+        /// The size from which the store may not grow. Set by the leader, so that all members decide alike
+        /// whatever their configuration.
+        store_bytes_max: u64,
     },
     /// Removes a key. Succeeds if the key does not exist.
     Delete {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use prost::Message;
 
-use super::{Command, RequestId};
+use super::{Command, RequestId, STORE_BYTES_MAX};
 use crate::metadata::{Expect, Revision, SessionId};
 use crate::rpc::generated::metadata_files as wire;
 
@@ -52,11 +52,12 @@ fn expect_from_wire(expect: Option<wire::Expect>) -> Expect {
 fn to_wire(command: &Command) -> wire::Command {
     use wire::command::Kind;
     let kind = match command.clone() {
-        Command::Put { key, value, expect, session } => Kind::Put(wire::Put {
+        Command::Put { key, value, expect, session, store_bytes_max } => Kind::Put(wire::Put {
             key,
             value,
             expect: expect_to_wire(expect),
             session: session.map_or(0, |session| session.0),
+            store_bytes_max: Some(store_bytes_max),
         }),
         Command::Delete { key, expect } => {
             Kind::Delete(wire::Delete { key, expect: expect_to_wire(expect) })
@@ -89,6 +90,7 @@ fn from_wire(command: wire::Command) -> Result<Command, CommandDamage> {
             value: put.value,
             expect: expect_from_wire(put.expect),
             session: (put.session != 0).then_some(SessionId(put.session)),
+            store_bytes_max: put.store_bytes_max.unwrap_or(STORE_BYTES_MAX),
         },
         Kind::Delete(delete) => {
             Command::Delete { key: delete.key, expect: expect_from_wire(delete.expect) }

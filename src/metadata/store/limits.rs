@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::domain::{KIBIBYTE, MEBIBYTE};
+use crate::domain::{KIBIBYTE, MEBIBYTE, Priority, Space};
 use crate::metadata::MetadataError;
 
 /// The longest key: fits the longest topic name followed by a cursor's name.
@@ -22,12 +22,39 @@ pub const WATCHES_MAX: usize = 10_000;
 pub const WATCH_PENDING_EVENTS_MAX: usize = 10_000;
 /// The maximum size of events waiting for a slow watcher, in bytes; beyond it the watch ends.
 pub const WATCH_PENDING_BYTES_MAX: usize = 16 * MEBIBYTE as usize;
-/// The maximum size of keys, values and [`KEY_OVERHEAD_BYTES`] for each key together.
+/// The default size at which the store is full: keys, values and [`KEY_OVERHEAD_BYTES`] for each key.
 pub const STORE_BYTES_MAX: u64 = 512 * MEBIBYTE;
+/// Each of the two parts of the reserve is this part of the store's size.
+const RESERVE_PART: u64 = 8;
 /// The cost of a key beside its own bytes.
 pub const KEY_OVERHEAD_BYTES: u64 = 128;
 /// The longest time to live of a session.
 pub const TIME_TO_LIVE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// The size at which the store is full. Its reserve comes on top.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Capacity(pub u64);
+
+impl Default for Capacity {
+    fn default() -> Self {
+        Self(STORE_BYTES_MAX)
+    }
+}
+
+impl Capacity {
+    /// Returns the size from which puts of this priority may not grow the store.
+    pub fn limit(self, priority: Priority) -> u64 {
+        // The last put that is accepted exceeds its limit by up to one value.
+        let part = (self.0 / RESERVE_PART).max(2 * VALUE_BYTES_MAX as u64);
+        self.0 + part * u64::from(priority.number())
+    }
+
+    /// Returns the space left in a store of this size.
+    pub fn space(self, bytes: u64) -> Space {
+        let fits = |space: &Space| space.priority_min().is_some_and(|one| bytes < self.limit(one));
+        Space::ALL.into_iter().find(fits).unwrap_or(Space::Exhausted)
+    }
+}
 
 fn refused(reason: String) -> MetadataError {
     MetadataError::Refused(reason)

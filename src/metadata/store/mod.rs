@@ -20,7 +20,7 @@ pub(super) use backup::LOST_MAX;
 pub use command::{Command, Done, RequestId};
 pub use command_codec::{CommandDamage, decode_group, encode_group};
 pub use limits::{
-    CLIENT_CHANGES_MAX, CLIENTS_MAX, COUNTERS_MAX, KEY_BYTES_MAX, KEY_OVERHEAD_BYTES,
+    CLIENT_CHANGES_MAX, CLIENTS_MAX, COUNTERS_MAX, Capacity, KEY_BYTES_MAX, KEY_OVERHEAD_BYTES,
     LIST_PAGE_MAX, SESSIONS_MAX, STORE_BYTES_MAX, TIME_TO_LIVE_MAX, VALUE_BYTES_MAX,
     WATCH_PENDING_BYTES_MAX, WATCH_PENDING_EVENTS_MAX, WATCHES_MAX, check_key, check_list,
     check_prefix,

@@ -6,7 +6,7 @@ use std::ops::Bound;
 use bytes::Bytes;
 
 use super::clients::Clients;
-use super::limits::{COUNTERS_MAX, KEY_OVERHEAD_BYTES, SESSIONS_MAX, STORE_BYTES_MAX};
+use super::limits::{COUNTERS_MAX, KEY_OVERHEAD_BYTES, SESSIONS_MAX};
 use super::{Command, Done};
 use crate::metadata::{Expect, MetadataError, Revision, SessionId, Versioned, WatchEvent};
 use crate::{invariant, reached};
@@ -63,6 +63,11 @@ impl Store {
     /// Returns the revision of the last change.
     pub fn revision(&self) -> Revision {
         self.revision
+    }
+
+    /// Returns the size of all keys and values, with the overhead of each key.
+    pub fn bytes(&self) -> u64 {
+        self.bytes
     }
 
     /// Returns logical time, in milliseconds.
@@ -122,8 +127,8 @@ impl Store {
                 self.clients.keep(*id, &answer);
                 answer
             }
-            Command::Put { key, value, expect, session } => {
-                self.put(key, value, *expect, *session, events)
+            Command::Put { key, value, expect, session, store_bytes_max } => {
+                self.put(key, value, *expect, *session, *store_bytes_max, events)
             }
             Command::Delete { key, expect } => {
                 self.check_condition(key, *expect)?;
@@ -170,6 +175,7 @@ impl Store {
         value: &Bytes,
         expect: Expect,
         session: Option<SessionId>,
+        bytes_max: u64,
         events: &mut Vec<WatchEvent>,
     ) -> Result<Done, MetadataError> {
         if session.is_some_and(|session| !self.sessions.contains_key(&session)) {
@@ -181,11 +187,9 @@ impl Store {
         let value = Bytes::copy_from_slice(value);
         let mut record = Record { value, version: self.revision, session };
         let bytes = self.bytes - before + record.cost(key);
-        if bytes > STORE_BYTES_MAX {
+        if bytes > self.bytes && self.bytes >= bytes_max {
             reached!("metadata: the store is full");
-            return Err(MetadataError::Refused(format!(
-                "the store would hold {bytes} bytes, allowed {STORE_BYTES_MAX}"
-            )));
+            return Err(MetadataError::Full);
         }
         self.bytes = bytes;
         record.version = self.next_revision();

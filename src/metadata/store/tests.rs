@@ -7,7 +7,7 @@ use crate::metadata::{Expect, MetadataError, Revision, SessionId, WatchEvent};
 
 fn put(key: &str, value: &'static str, expect: Expect, session: Option<SessionId>) -> Command {
     let value = Bytes::from_static(value.as_bytes());
-    Command::Put { key: key.to_owned(), value, expect, session }
+    Command::Put { key: key.to_owned(), value, expect, session, store_bytes_max: u64::MAX }
 }
 
 #[test]
@@ -99,7 +99,13 @@ fn limits_are_refusals() {
         assert!(matches!(result, Err(MetadataError::Refused(_))), "{key:?}: {result:?}");
     }
     let value = Bytes::from(vec![0; super::VALUE_BYTES_MAX + 1]);
-    let big = Command::Put { key: "/a".to_owned(), value, expect: Expect::Any, session: None };
+    let big = Command::Put {
+        key: "/a".to_owned(),
+        value,
+        expect: Expect::Any,
+        session: None,
+        store_bytes_max: u64::MAX,
+    };
     assert!(matches!(store.apply(&big).result, Err(MetadataError::Refused(_))));
     let endless = Command::OpenSession { time_to_live_ms: u64::MAX };
     assert!(matches!(store.apply(&endless).result, Err(MetadataError::Refused(_))));
@@ -159,7 +165,13 @@ fn the_same_commands_do_the_same_everywhere() {
     let open = (0..SESSIONS).map(|_| Command::OpenSession { time_to_live_ms: 100 });
     let tie = |session| {
         let (key, value) = (format!("/s/{session}"), Bytes::from_static(b"x"));
-        Command::Put { key, value, expect: Expect::Absent, session: Some(SessionId(session)) }
+        Command::Put {
+            key,
+            value,
+            expect: Expect::Absent,
+            session: Some(SessionId(session)),
+            store_bytes_max: u64::MAX,
+        }
     };
     let end = [Command::AdvanceTime { to_ms: 100 }];
     let commands: Vec<Command> = open.chain((1..=SESSIONS).map(tie)).chain(end).collect();
@@ -188,4 +200,24 @@ fn a_client_that_goes_on_asking_is_not_forgotten() {
     let command = Box::new(put("/a", "x", Expect::Any, None));
     let idle = store.apply(&Command::Once { id, command }).result;
     assert_eq!(idle, Err(MetadataError::ClientForgotten));
+}
+
+#[test]
+fn a_full_store_takes_only_what_does_not_grow_it() {
+    let limited = |key: &str, value: &'static str| Command::Put {
+        key: key.to_owned(),
+        value: Bytes::from_static(value.as_bytes()),
+        expect: Expect::Any,
+        session: None,
+        store_bytes_max: 200,
+    };
+    let mut store = Store::new();
+    assert!(store.apply(&limited("/a", "12")).result.is_ok());
+    assert!(store.apply(&limited("/b", "12")).result.is_ok(), "the last put exceeds the limit");
+    assert_eq!(store.apply(&limited("/c", "")).result, Err(MetadataError::Full));
+    assert_eq!(store.apply(&limited("/a", "123")).result, Err(MetadataError::Full));
+    assert!(store.apply(&limited("/a", "34")).result.is_ok());
+    assert!(store.apply(&put("/a", "345", Expect::Any, None)).result.is_ok(), "a higher limit");
+    store.apply(&Command::Delete { key: "/b".to_owned(), expect: Expect::Any });
+    assert!(store.apply(&limited("/c", "")).result.is_ok());
 }

@@ -14,7 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::domain::{BookieId, WallTime};
+use crate::domain::{BookieId, Priority, WallTime};
 use crate::ledger::repair::{DrainState, Drains};
 use crate::metadata::{Expect, Metadata, MetadataError, RestoreRecord, cluster_id};
 use crate::reached;
@@ -144,7 +144,7 @@ async fn hold_against_record(
     };
     let value = serde_json::to_vec(&record)
         .map_err(|error| CookieError::Unreadable { bookie, detail: error.to_string() })?;
-    match metadata.put(&key, Bytes::from(value), Expect::Absent, None).await {
+    match metadata.put_with(Priority::Critical, &key, Bytes::from(value), Expect::Absent).await {
         Ok(_) => Ok(true),
         // Created by the attempt whose answer was lost: read it again.
         Err(MetadataError::VersionMismatch { .. }) => Ok(false),

@@ -9,7 +9,7 @@ use super::registration::RegisteredBookie;
 use crate::bookie::Bookie;
 use crate::domain::{
     AddBatch, AddSink, CreatorToken, Entry, EntryId, LastAddConfirmed, LedgerId, ReadError,
-    ReadRequest,
+    ReadRequest, Space,
 };
 use crate::ledger::BookieClient;
 
@@ -22,6 +22,7 @@ impl LocalBookie {
     }
 }
 
+#[async_trait]
 impl RegisteredBookie for LocalBookie {
     fn takes_writes(&self) -> bool {
         let stats = self.0.stats();
@@ -30,6 +31,14 @@ impl RegisteredBookie for LocalBookie {
 
     fn set_draining(&self, draining: bool) {
         self.0.set_draining(draining);
+    }
+
+    fn space(&self) -> Space {
+        self.0.space()
+    }
+
+    async fn space_changed(&self, known: Space) {
+        self.0.space_changed(known).await;
     }
 }
 

@@ -10,7 +10,7 @@ use futures_util::future::{join, join_all};
 use super::registration::{BOOKIES_PREFIX, BookieRecord};
 use crate::domain::{
     AddAnswer, AddBatch, AddError, AddSink, BookieId, CreatorToken, Entry, EntryId,
-    LastAddConfirmed, LedgerId, Rack, ReadError, ReadRequest,
+    LastAddConfirmed, LedgerId, Rack, ReadError, ReadRequest, Space,
 };
 use crate::ledger::repair::{BookieStatus, BookieStatuses};
 use crate::ledger::{BookieClient, BookiePool, RemoteBookie, RemoteBookieConfig};
@@ -187,6 +187,17 @@ impl BookiePool for RegisteredBookies {
 
     fn is_reachable(&self, id: BookieId) -> bool {
         self.known.read(|known| known.get(&id).is_some_and(|known| known.is_reachable))
+    }
+
+    fn full(&self) -> Vec<(BookieId, Space)> {
+        self.known.read(|known| {
+            let records = known.iter().map(|(id, known)| (*id, &known.record));
+            let full = records.filter(|(_, record)| record.space.is_full() && !record.draining);
+            // Of two bookies at one address, one has lost its disk.
+            let at = |address| known.values().filter(|one| one.record.address == address).count();
+            let alone = full.filter(|(_, record)| at(record.address.as_str()) == 1);
+            alone.map(|(id, record)| (id, record.space)).collect()
+        })
     }
 
     fn rack(&self, id: BookieId) -> Rack {

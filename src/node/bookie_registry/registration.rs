@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::domain::{BookieId, Rack};
+use crate::domain::{BookieId, Rack, Space};
 use crate::ledger::repair::{DrainState, Drains};
 use crate::metadata::{Expect, Metadata, MetadataError, SessionId};
 use crate::reached;
@@ -29,14 +30,26 @@ pub struct BookieRecord {
     /// The failure domain of the bookie; empty if not configured.
     #[serde(default)]
     pub rack: Rack,
+    /// The space left on its disks. A full bookie is not writable, but offers its reserve.
+    #[serde(default)]
+    pub space: Space,
 }
 
 /// Port to the bookie that is registered.
+#[async_trait]
 pub trait RegisteredBookie: Send + Sync {
     /// Returns whether the bookie accepts new ledgers.
     fn takes_writes(&self) -> bool;
     /// Notifies the bookie that it is being drained, or no longer is.
     fn set_draining(&self, draining: bool);
+    /// Returns the space left on its disks.
+    fn space(&self) -> Space {
+        Space::Enough
+    }
+    /// Waits until [`Self::space`] is not `known`.
+    async fn space_changed(&self, _known: Space) {
+        std::future::pending().await
+    }
 }
 
 /// Timeouts of a registration, and the bookie's failure domain.
@@ -131,6 +144,7 @@ impl Registrar {
     async fn run(mut self, stop: ShutdownSignal) {
         let beat = self.config.time_to_live / 3;
         loop {
+            let space = self.registered_bookie.space();
             let pause = match self.beat().await {
                 Ok(true) => beat,
                 Ok(false) => beat.min(Duration::from_millis(200)),
@@ -149,6 +163,7 @@ impl Registrar {
                 biased;
                 () = stop.triggered() => break,
                 () = self.runtime.clock.sleep(pause) => {}
+                () = self.registered_bookie.space_changed(space) => {}
             }
         }
         if let Some(session) = self.session.take() {
@@ -190,6 +205,7 @@ impl Registrar {
             writable: self.registered_bookie.takes_writes() && drain.is_none(),
             draining: drain.is_some(),
             rack: self.config.rack.clone(),
+            space: self.registered_bookie.space(),
         };
         if self.published.as_ref() == Some(&record) {
             return Ok(true);

@@ -17,7 +17,7 @@ use super::record::Record;
 use crate::bookie::{Bookie, BookieConfig, LedgerDirectory, LedgerPresence};
 use crate::domain::{
     AddAnswer, AddBatch, AddError, AddSink, BookieId, CreatorToken, Entry, EntryId, LedgerId,
-    ReadError, ReadRequest,
+    Priority, ReadError, ReadRequest,
 };
 use crate::runtime::sim::{SimNode, World};
 use crate::runtime::{CreateMode, OpenMode, Runtime};
@@ -120,7 +120,13 @@ fn add(
     (record, node): (Record<Fact>, SimNode),
 ) -> oneshot::Receiver<Result<(), AddError>> {
     let (done, answer) = oneshot::channel();
-    let batch = AddBatch { ledger: LedgerId(ledger), creator: CREATOR, recovery: false, entries };
+    let batch = AddBatch {
+        ledger: LedgerId(ledger),
+        creator: CREATOR,
+        recovery: false,
+        priority: Priority::Normal,
+        entries,
+    };
     bookie.add(batch, Arc::new(Answer { done: Mutex::new(Some(done)), record, node }));
     answer
 }

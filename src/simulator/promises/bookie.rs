@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use crate::bookie::{Bookie, LedgerDirectory, LedgerPresence};
 use crate::domain::{
     AddAnswer, AddBatch, AddError, AddSink, BookieId, CreatorToken, Entry, EntryId, LedgerId,
-    ReadError, ReadRequest,
+    Priority, ReadError, ReadRequest,
 };
 
 /// A request to a bookie, or a promise it gave.
@@ -120,7 +120,7 @@ pub async fn add_one(
 ) -> Option<Result<(), AddError>> {
     let (done, answer) = oneshot::channel();
     let entries = vec![probe(ledger, entry)];
-    let batch = AddBatch { ledger, creator, recovery: false, entries };
+    let batch = AddBatch { ledger, creator, recovery: false, priority: Priority::Normal, entries };
     bookie.add(batch, Arc::new(Answer(Mutex::new(Some(done)))));
     answer.await.ok()
 }

@@ -52,6 +52,20 @@ pub(super) const ALERTS: &[Alert] = &[
         "The metadata group of {{ $labels.cluster }} has no leader",
     ),
     alert(
+        "SeawallMetadataFilling",
+        Severity::Warning,
+        "5m",
+        "max by (cluster) (seawall_metadata_store_bytes / seawall_metadata_store_limit_bytes) > 0.8",
+        "The metadata store of {{ $labels.cluster }} has reached 80 % of its limit",
+    ),
+    alert(
+        "SeawallMetadataFull",
+        Severity::Critical,
+        "1m",
+        "max by (cluster) (seawall_metadata_store_bytes / seawall_metadata_store_limit_bytes) > 0.999",
+        "The metadata store of {{ $labels.cluster }} is full",
+    ),
+    alert(
         "SeawallBookieReadOnly",
         Severity::Warning,
         "5m",

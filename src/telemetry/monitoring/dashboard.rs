@@ -205,6 +205,14 @@ const ROWS: &[(&str, &[Panel])] = &[
                 &[("max(deriv(seawall_metadata_committed[5m]))", "changes")],
             ),
             panel(
+                "Metadata size",
+                "bytes",
+                &[
+                    ("max(seawall_metadata_store_bytes)", "used"),
+                    ("min(seawall_metadata_store_limit_bytes)", "limit"),
+                ],
+            ),
+            panel(
                 "Unavailable bookies",
                 "short",
                 &[

@@ -68,16 +68,14 @@ pub(super) async fn load(
     names: Arc<ProducerNames>,
     on_end: impl FnOnce(&Topic) + Send + 'static,
 ) -> Result<Topic, LoadError> {
-    let lost = |error: MetadataError| ManagedLedgerError::Metadata(error.to_string());
-    if context.metadata.get(&managed_ledger::key(&name.to_string())).await.map_err(lost)?.is_none()
-    {
+    if context.metadata.get(&managed_ledger::key(&name.to_string())).await?.is_none() {
         if !create {
             return Err(ManagedLedgerError::NotFound);
         }
         let now = context.runtime.clock.wall();
         match managed_ledger::create(&context.metadata, &name.to_string(), now).await {
             Ok(()) | Err(MetadataError::VersionMismatch { .. }) => {}
-            Err(error) => return Err(lost(error)),
+            Err(error) => return Err(error.into()),
         }
     }
     let (sender, receiver) = mailbox(MAILBOX_MAX);

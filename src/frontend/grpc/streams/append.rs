@@ -218,7 +218,7 @@ fn refusal_of(error: PublishError) -> Refusal {
                 .with(|failure| failure.token = Some(current))
                 .rejected()
         }
-        PublishError::TooManyPending => Refusal::limit(message).rejected(),
+        PublishError::TooManyPending | PublishError::Full(_) => Refusal::limit(message).rejected(),
         // Not used: each call has a producer of its own, which repeats nothing.
         PublishError::Duplicate | PublishError::Repeated | PublishError::OutOfSequence { .. } => {
             Refusal::invalid(message).rejected()

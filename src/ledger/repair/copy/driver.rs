@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 
 use super::machine::{CopyCount, CopyEffect, CopyFailure, CopyMachine};
-use crate::domain::{AddAnswer, AddBatch, AddSink, BookieId, Entry, ReadError};
+use crate::domain::{AddAnswer, AddBatch, AddSink, BookieId, Entry, Priority, ReadError};
 use crate::ledger::{BookiePool, LedgerRecord};
 use crate::runtime::{Clock, MailboxSender, mailbox};
 
@@ -57,7 +57,9 @@ impl Copier<'_> {
                     }
                     CopyEffect::Add { entries } => {
                         let (ledger, creator) = (record.ledger, record.creator);
-                        let batch = AddBatch { ledger, creator, recovery: true, entries };
+                        // Copies would use up the reserve of a full bookie.
+                        let priority = Priority::Normal;
+                        let batch = AddBatch { ledger, creator, recovery: true, priority, entries };
                         let sink: Arc<dyn AddSink> = Arc::<AnswerSink>::clone(&sink);
                         self.bookies.bookie(target).add(batch, sink);
                     }

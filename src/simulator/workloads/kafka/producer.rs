@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use bytes::BytesMut;
 
 use super::link::{Link, TOPIC, ok, only, partition_name, pause, violation};
+use crate::domain::StorageFull;
 use crate::kafka_protocol::messages::{init_producer_id, produce};
 use crate::kafka_protocol::{Batch, BatchHeader, Compression, ProducerEpoch, Record};
 use crate::runtime::{Random, mix};
@@ -69,6 +70,9 @@ impl Pending {
     async fn receive(&self, link: &mut Link<'_>, version: i16) -> Result<(), SessionError> {
         let response = link.receive::<produce::Request>(version).await?;
         let result = only(only(response.responses)?.partition_responses)?;
+        if result.error_message == Some(StorageFull::Bookies.to_string()) {
+            return Err(SessionError::new(StorageFull::Bookies.to_string()));
+        }
         ok(result.error_code)?;
         let history = &mut link.context.history.lock().kafka;
         for (offset, &number) in (result.base_offset..).zip(&self.writes) {

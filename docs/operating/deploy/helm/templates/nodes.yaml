@@ -118,7 +118,8 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /health/ready, port: http}
+            # Full bookies must not take all nodes out of the service: consuming and deleting are the way out.
+            httpGet: {path: "/health/ready?allowReadOnly=true", port: http}
             periodSeconds: 5
             timeoutSeconds: 5
           lifecycle:

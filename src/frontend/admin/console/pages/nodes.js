@@ -74,6 +74,12 @@ const MEMBERS = [
   },
 ];
 
+function storeSize(group) {
+  const share = group.bytes / group.limit;
+  const state = share >= 1 ? badge("full", "bad") : share > 0.8 ? badge("nearly full", "warn") : "";
+  return [`The store holds ${bytes(group.bytes)} of ${bytes(group.limit)}. `, state];
+}
+
 const LEDGERS = [
   { title: "Ledger", value: (row) => row.ledger, cell: (row) => h("code", {}, row.ledger) },
   {
@@ -118,13 +124,14 @@ export function showNodes(visit) {
     empty: "Every ledger has all its copies.",
     sort: "Ledger",
   });
+  const size = h("p", {});
   fill(
     visit.place,
     h("div", { class: "head" }, h("h1", {}, "Nodes")),
     section("Brokers", brokers.element),
     section("Bookies, which store the messages", bookies.element),
     section("Repair", ledgers.element),
-    section("Metadata group", members.element),
+    section("Metadata group", h("div", {}, size, members.element)),
   );
   visit.every(async () => {
     const [nodes, stores, flawed, group] = await Promise.all([
@@ -137,5 +144,6 @@ export function showNodes(visit) {
     bookies.update(stores);
     ledgers.update(flawed);
     members.update(group?.members ?? []);
+    fill(size, ...(group ? storeSize(group) : []));
   });
 }

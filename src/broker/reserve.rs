@@ -1,0 +1,28 @@
+//! The claims of topics to the reserves of full stores (`docs/internals/full_stores.md`).
+
+use super::config::BrokerConfig;
+use super::transaction::is_internal;
+use crate::domain::{FormatLevel, MEBIBYTE, Priority, StorageFull, TopicName};
+use crate::ledger::LedgerClient;
+
+/// While bookies are full, a ledger of this size is ended, so that it can be deleted sooner.
+pub(super) const LEDGER_BYTES_WHILE_FULL: u64 = MEBIBYTE;
+
+/// Returns the priority of a topic's creation and of its messages. The logs of coordinators hold the
+/// offsets of consumers and the ends of transactions.
+pub(super) fn priority_of(topic: &TopicName) -> Priority {
+    if is_internal(topic) { Priority::High } else { Priority::Normal }
+}
+
+/// Fails if bookies are too full for the record of a new topic in the log of a bundle. Once the topic
+/// exists, its record may use the whole reserve.
+pub(super) fn check_new_topic(
+    ledgers: &LedgerClient,
+    config: &BrokerConfig,
+    priority: Priority,
+) -> Result<(), StorageFull> {
+    if config.formats.writes < FormatLevel::Seven {
+        return Ok(());
+    }
+    ledgers.check_space(config.quorum, priority)
+}
