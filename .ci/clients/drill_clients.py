@@ -17,8 +17,10 @@ from secured import pulsar_url
 TOPICS = 18
 # The time between two messages of a topic, and so the shortest pause that can be seen.
 INTERVAL = 0.1
-# The time after which a new client gives up. Another one starts every second, up to a number at a time.
-ATTEMPT_SECONDS, ATTEMPTS_MAX = 10, 15
+# New clients, in seconds: the time between two starts, and the time after which one gives up; and their number at a time.
+Attempts = collections.namedtuple("Attempts", "interval timeout concurrent")
+# Frequent attempts measure the time of a failover. On a busy machine they would slow each other down until all time out.
+FREQUENT, PATIENT = Attempts(1, 10, 15), Attempts(8, 60, 4)
 EARLIEST = pulsar.InitialPosition.Earliest
 QUIET = pulsar.FileLogger(pulsar.LoggerLevel.Error, "/dev/null")
 
@@ -106,19 +108,19 @@ class Load:
         missing = lambda: {topic: count for topic in self.topics if (count := len(set(self.acknowledged[topic]) - self.delivered[topic]))}
         until(lambda: not missing(), lambda: f"the {self.name} consumer misses {missing()}", pause=0.2)
 
-    def await_new_client(self, nodes, since):
-        """Starts a new client every second. Returns the time until the first has published and read on every topic."""
+    def await_new_client(self, nodes, since, plan=FREQUENT):
+        """Starts one new client after the other. Returns the time until the first has published and read on every topic."""
         def attempt():
-            self.serve_new_client(nodes)
+            self.serve_new_client(nodes, plan.timeout)
             return now() - since
 
         attempts = []
         while not (served := [one.result() for one in attempts if one.done() and not one.exception()]):
             assert now() < since + PATIENCE, f"no new {self.name} client is served: {[one.exception() for one in attempts if one.done()][-1:]}"
-            if sum(not one.done() for one in attempts) < ATTEMPTS_MAX:
+            if sum(not one.done() for one in attempts) < plan.concurrent:
                 attempts.append(background(attempt))
             # Clients that wait in vain would use up the processors of a small machine.
-            time.sleep(1 if len(attempts) < 20 else 5)
+            time.sleep(plan.interval if len(attempts) < 20 else PATIENT.interval)
         return min(served)
 
 
@@ -161,13 +163,13 @@ class PulsarLoad(Load):
             self.note_delivery(message.topic_name().rsplit("/", 1)[1], message.data())
             self.consumer.acknowledge(message)
 
-    def serve_new_client(self, nodes):
+    def serve_new_client(self, nodes, seconds):
         def serve(topic):
-            identity = client.create_producer(topic, send_timeout_millis=ATTEMPT_SECONDS * 1000).send(b"new")
+            identity = client.create_producer(topic, send_timeout_millis=seconds * 1000).send(b"new")
             reader = client.create_reader(topic, identity, receiver_queue_size=1, start_message_id_inclusive=True)
-            assert reader.read_next(ATTEMPT_SECONDS * 1000).data() == b"new"
+            assert reader.read_next(seconds * 1000).data() == b"new"
 
-        with pulsar_client(self.cluster, nodes, operation_timeout_seconds=ATTEMPT_SECONDS) as client:
+        with pulsar_client(self.cluster, nodes, operation_timeout_seconds=seconds) as client:
             in_parallel(serve, self.topics)
 
     def read(self, nodes):
@@ -242,15 +244,15 @@ class KafkaLoad(Load):
             else:
                 self.note_delivery(record.topic(), record.value())
 
-    def serve_new_client(self, nodes):
+    def serve_new_client(self, nodes, seconds):
         options = self.cluster.kafka_options(nodes)
-        positions = produce(Producer(options), self.topics, b"new", ATTEMPT_SECONDS)
+        positions = produce(Producer(options), self.topics, b"new", seconds)
         with kafka_consumer(options, "new", enable_auto_commit=False, fetch_wait_max_ms=50) as consumer:
             consumer.assign(positions)
-            unread, deadline = set(self.topics), now() + ATTEMPT_SECONDS
+            unread, deadline = set(self.topics), now() + seconds
             while unread:
                 assert now() < deadline, f"{unread} are not read"
-                unread.discard(next_record(consumer, ATTEMPT_SECONDS).topic())
+                unread.discard(next_record(consumer, seconds).topic())
 
     def read(self, nodes):
         stored, unfinished, deadline = {topic: {} for topic in self.topics}, set(self.topics), now() + PATIENCE

@@ -18,7 +18,7 @@ import time
 import traceback
 from concurrent.futures import ThreadPoolExecutor
 
-from drill_clients import Flood, KafkaLoad, KafkaOperations, Operations, PulsarLoad, background, in_parallel, now
+from drill_clients import FREQUENT, PATIENT, Flood, KafkaLoad, KafkaOperations, Operations, PulsarLoad, background, in_parallel, now
 from drill_cluster import RPC_PORT, ApacheKafka, Seawall
 from kafka_java import jars
 from kafka_kit import PATIENCE, until
@@ -123,7 +123,8 @@ class Drill:
         self.cluster.await_ready(self.victim)
 
     def new_clients(self, nodes, since):
-        return {f"new {load.name} client is served on every topic": background(load.await_new_client, nodes, since) for load in self.loads}
+        plan = PATIENT if self.options.short else FREQUENT
+        return {f"new {load.name} client is served on every topic": background(load.await_new_client, nodes, since, plan) for load in self.loads}
 
     def watch_cut_off_node(self, connections, since):
         def time_until(condition, describe):
