@@ -239,3 +239,25 @@ fn a_frozen_leader_costs_the_others_no_session() {
         }
     });
 }
+
+/// Nothing is published at the former owner, so no fence stops a write of its own.
+#[test]
+fn a_broker_without_metadata_closes_a_topic_that_another_has_taken() {
+    let two_brokers = |plan: &mut Plan| {
+        one_ledger(plan);
+        plan.shape.brokers = 2;
+    };
+    scenario_with(Topology::Swarm, two_brokers, |mut stage| async move {
+        stage.keep_everything().await;
+        publish_on(&mut stage, 5).await;
+        let (name, former) = owner(&mut stage).await;
+        assert!(stage.world.cut(&stage.machine(&name), &stage.machine("metadata-0")));
+        stage.pass(Duration::from_secs(30)).await;
+        assert!(!is_ready(&mut stage, &name).await);
+        assert_eq!(former.loaded_topics().len(), 1, "it goes on while nobody takes the topic");
+        stage.ask_only(Some(if name == "broker-0" { "broker-1" } else { "broker-0" }));
+        publish_on(&mut stage, 5).await;
+        stage.pass(Duration::from_secs(4)).await;
+        assert!(former.loaded_topics().is_empty());
+    });
+}

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::metrics::{ConnectionMetrics, TraceMetrics};
+use super::metrics::{AvailabilityMetrics, ConnectionMetrics, TraceMetrics};
 use super::{Node, NodeConfig, NodeError, kafka_port};
 use crate::access::{CredentialSource, PURPOSE_TRANSACTIONS};
 use crate::broker::{Broker, BrokerAddresses, parse_listeners};
@@ -42,6 +42,7 @@ impl BrokerPart {
         let token = config.access.enabled.then_some(token);
         broker.set_peers(Arc::new(BrokerPeers::new(runtime, token)));
         node.health.watch_broker(&broker);
+        node.admin.add_metrics(Arc::new(AvailabilityMetrics(broker.clone(), ledgers.clone())));
         let (tls, server) = (&config.tls, node.tls.as_ref());
         let pulsar_config = PulsarConfig {
             tls: config.tls_port(&config.pulsar, tls.pulsar_port, server),

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use crate::bookie::Bookie;
+use crate::broker::Broker;
 use crate::connection::Connections;
+use crate::ledger::LedgerClient;
 use crate::ledger::repair::RepairStats;
 use crate::metadata::ReplicatedMetadata;
 use crate::telemetry::metrics;
@@ -59,6 +61,18 @@ impl MetricSource for RepairMetrics {
             Sample::plain(&metrics::REPAIR_PLACES, stats.places_repaired() as f64),
             Sample::plain(&metrics::REPAIR_FAILURES, stats.failures() as f64),
             Sample::plain(&metrics::REPAIR_AUDITOR, auditor),
+        ]
+    }
+}
+
+/// The broker's view of the cluster.
+pub(super) struct AvailabilityMetrics(pub(super) Broker, pub(super) LedgerClient);
+
+impl MetricSource for AvailabilityMetrics {
+    fn samples(&self) -> Vec<Sample> {
+        vec![
+            Sample::plain(&metrics::BROKER_ISOLATED, f64::from(u8::from(self.0.is_isolated()))),
+            Sample::plain(&metrics::BOOKIES_REACHABLE, self.1.bookie_counts().reachable.into()),
         ]
     }
 }

@@ -169,6 +169,8 @@ table! {
     BOOKIE_READ_CACHE_HITS = counter("seawall_bookie_read_cache_hits", "Reads, or parts of reads, served from the read cache since start.");
     BOOKIE_READ_CACHE_MISSES = counter("seawall_bookie_read_cache_misses", "Reads, or parts of reads, served from a disk since start.");
     BOOKIE_DRAINING = gauge("seawall_bookie_draining", "1 when the bookie is being drained.");
+    BOOKIES_REACHABLE = gauge("seawall_reachable_bookies", "Registered bookies that answer this broker's probes.");
+    BROKER_ISOLATED = gauge("seawall_broker_isolated", "1 while this broker is cut off from the cluster and has given up its topics.");
     REPAIR_LEDGERS = gauge("seawall_under_replicated_ledgers", "Ledgers marked for repair when this node last looked.");
     REPAIR_ENTRIES = counter("seawall_repair_entries_copied", "Entries this node copied to restore replication since start.");
     REPAIR_BYTES = counter("seawall_repair_bytes_copied", "Payload bytes this node copied to restore replication since start.");

@@ -165,6 +165,7 @@ impl Ownership {
             tracing::warn!("the broker joined twice");
         }
         self.spawn_until_stop("availability", Arc::clone(self).watch_availability());
+        self.spawn_until_stop("deposed topics", Arc::clone(self).close_deposed_topics());
         self.spawn_until_stop("broker watch", Arc::clone(self).follow_peers());
         self.spawn_until_stop("divisions", Arc::clone(self).follow_divisions());
         if !self.config.shedding_interval.is_zero() {

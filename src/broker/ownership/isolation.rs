@@ -3,6 +3,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
 
 use super::availability::{Availability, Observation, TICK, Unavailable};
 use super::driver::Input;
@@ -10,10 +13,16 @@ use super::handle::Ownership;
 use super::record::{BROKERS_PREFIX, BrokerAddresses, BrokerInstance, BrokerRecord};
 use super::registration::BROKERS_MAX;
 use crate::broker::error::BrokerError;
+use crate::broker::topic::Topic;
 use crate::ledger::Quorum;
 use crate::metadata::{Followed, Follower, WatchEvent};
 use crate::reached;
 use crate::runtime::{Mutex, Watched};
+
+/// Pause between two searches for topics that other brokers have taken over.
+const DEPOSED_PAUSE: Duration = Duration::from_secs(3);
+/// Topics checked concurrently in such a search.
+const CHECKS_MAX: usize = 256;
 
 pub(super) struct Isolation {
     availability: Mutex<Availability>,
@@ -90,6 +99,20 @@ impl Ownership {
             // Repeated, because a claim that was in flight may still succeed.
             if is_isolated && joined.inputs.send(Input::Abandon).await.is_err() {
                 return;
+            }
+        }
+    }
+
+    /// Closes the topics that other brokers take over while this one has no session. No watch reports
+    /// that, and consumers would wait here for messages that are published there.
+    pub(super) async fn close_deposed_topics(self: Arc<Self>) {
+        loop {
+            self.runtime.clock.sleep(DEPOSED_PAUSE).await;
+            if self.observation().has_session {
+                continue;
+            }
+            for topics in self.topics.loaded().chunks(CHECKS_MAX) {
+                join_all(topics.iter().map(Topic::close_if_deposed)).await;
             }
         }
     }

@@ -28,6 +28,16 @@ impl TopicTask {
         }
     }
 
+    pub(super) fn close_if_deposed(&mut self, reply: Reply<()>) {
+        let (ledger, writer) = (self.ledger.clone(), self.appender.writer());
+        self.jobs.push(Box::pin(async move {
+            // A takeover fences the managed ledger, which ends the topic.
+            let _ = ledger.check_owned(writer).await;
+            let _ = reply.send(());
+            Finished::Nothing
+        }));
+    }
+
     /// Closes the managed ledger of an unloaded topic once every entry has its outcome. Entries
     /// that take too long get an unknown one.
     pub(super) fn close_when_drained(&mut self) {

@@ -118,6 +118,8 @@ pub(super) enum Command {
         reply: Reply<Result<(), BrokerError>>,
     },
     Unload(Reply<()>),
+    /// Closes the topic if another broker has taken it over.
+    CloseIfDeposed(Reply<()>),
     Terminate(Reply<Last>),
 }
 

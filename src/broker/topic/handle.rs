@@ -274,6 +274,12 @@ impl Topic {
         let _ = self.inner.ask(Command::Unload).await;
     }
 
+    /// Closes the topic if the bookies show that another broker has taken it over.
+    pub(in crate::broker) async fn close_if_deposed(&self) {
+        // Fails if the topic is closed already, or stores nothing.
+        let _ = self.inner.ask(Command::CloseIfDeposed).await;
+    }
+
     /// Fails if the topic may not be deleted now.
     pub(in crate::broker) async fn check_unused(&self, force: bool) -> Result<(), BrokerError> {
         self.inner.ask(|reply| Command::CheckUnused { force, reply }).await?

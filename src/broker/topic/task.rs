@@ -271,6 +271,7 @@ impl TopicTask {
             }
             Command::Delete { force, reply } => self.delete(force, reply),
             Command::Unload(reply) => self.unload(reply),
+            Command::CloseIfDeposed(reply) => self.close_if_deposed(reply),
             Command::Terminate(reply) => self.terminate(reply),
         }
     }

@@ -148,7 +148,7 @@ impl Attempt<'_> {
                     return Ok(match self.failed.into_values().next() {
                         Some(why) => Repaired::Later(why),
                         None if plan.is_waiting => {
-                            Repaired::Later("a bookie with damaged copies is away".to_owned())
+                            Repaired::Later("a bookie that lacks copies is away".to_owned())
                         }
                         None => Repaired::Clean,
                     });

@@ -226,6 +226,7 @@ impl TransientTopic {
             // Nothing is kept that could be delivered again. The others are handled in `serve`.
             Command::Redeliver { .. }
             | Command::Ledger(_)
+            | Command::CloseIfDeposed(_)
             | Command::Unload(_)
             | Command::Delete { .. } => {}
         }
