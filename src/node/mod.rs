@@ -139,13 +139,14 @@ impl Node {
     /// metadata are closed.
     pub async fn stop(self) {
         self.health.not_ready("stopping");
+        // First, so that no election delays the brokers that take over the topics.
+        if let Some(member) = &self.member {
+            member.hand_over().await;
+        }
         if let Some(part) = self.broker {
             part.stop().await;
         }
         self.admin.stop();
-        if let Some(member) = &self.member {
-            member.hand_over().await;
-        }
         self.stop.trigger();
         if let Some(registration) = self.registration {
             registration.ended().await;

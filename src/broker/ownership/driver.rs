@@ -10,6 +10,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use tokio::sync::{Semaphore, oneshot};
 
 use super::bundle::Bundle;
+use super::changes::Changes;
 use super::machine::{Answer, ClaimError, Effect, Event, Looked, Machine, Token};
 use super::record::{BrokerInstance, OWNERSHIP_PREFIX, OwnershipRecord};
 use crate::broker::managed_ledger::compare_and_set::{CasError, compare_and_set};
@@ -191,13 +192,21 @@ async fn write(
     }
 }
 
-/// Reports every change of ownership to the task, until the task ends.
-pub(super) async fn watch(runtime: Runtime, metadata: Metadata, inputs: MailboxSender<Input>) {
+/// Reports every change of ownership to the task and to `changes`, until the task ends.
+pub(super) async fn watch(
+    runtime: Runtime,
+    metadata: Metadata,
+    inputs: MailboxSender<Input>,
+    changes: Arc<Changes>,
+) {
     let mut follower = Follower::new(&runtime.clock, &metadata, OWNERSHIP_PREFIX);
     loop {
         // A deletion that no watch showed is found when the record is read.
         let Followed::Changes(events) = follower.next().await else { continue };
         for input in events.into_iter().filter_map(seen) {
+            if let Input::Seen(bundle, version, _) = &input {
+                changes.add(bundle, *version);
+            }
             if inputs.send(input).await.is_err() {
                 return;
             }

@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use tokio::sync::oneshot;
+use tokio::sync::{OnceCell, oneshot};
 
 use super::bundle::Bundle;
+use super::changes::Changes;
 use super::division::replaced;
 use super::driver::{self, Driver, Input};
 use super::isolation::Isolation;
@@ -23,7 +24,7 @@ use crate::broker::error::BrokerError;
 use crate::broker::topic_registry::TopicRegistry;
 use crate::broker::traffic::{Traffic, TrafficHistory};
 use crate::domain::{Instant, TopicName};
-use crate::metadata::{Expect, Metadata, MetadataError};
+use crate::metadata::{Expect, Metadata, MetadataError, Revision};
 use crate::reached;
 use crate::runtime::{MailboxSender, Mutex, Runtime, Shutdown, mailbox};
 
@@ -34,6 +35,11 @@ const LOOKS_MAX: u32 = 4;
 /// Time limit for releasing all bundles when the broker stops. The rest become free when its
 /// session expires.
 const HAND_OVER_LIMIT: Duration = Duration::from_secs(60);
+/// Time for which a lookup waits until a stopping owner has released the bundle. Naming that owner
+/// would cost the client a failed attempt and a longer back-off.
+const RELEASE_WAIT: Duration = Duration::from_secs(1);
+/// Time for which a stopping broker still answers lookups after its hand-over.
+const LINGER: Duration = Duration::from_millis(300);
 /// Minimum interval between probes of the same owner's address.
 const PROBE_REST: Duration = Duration::from_millis(300);
 /// Time limit of a probe. Only a refused connection counts; no answer proves nothing.
@@ -68,12 +74,25 @@ impl Leader {
     }
 }
 
+/// The record of a bundle, as one read found it.
+#[derive(Default)]
+struct Recorded {
+    epoch: u64,
+    /// The owner, if it is registered.
+    owner: Option<(BrokerInstance, BrokerAddresses)>,
+    /// The version of the record, if the owner is stopping.
+    leaving: Option<Revision>,
+}
+
 pub(super) struct Joined {
     pub(super) instance: BrokerInstance,
     addresses: BrokerAddresses,
     pub(super) inputs: MailboxSender<Input>,
     pub(super) registration: Registration,
 }
+
+/// The start of a probe, and whether its connection was refused.
+type Probe = (Instant, Arc<OnceCell<bool>>);
 
 /// Ownership of bundles in the cluster.
 pub(in crate::broker) struct Ownership {
@@ -84,12 +103,13 @@ pub(in crate::broker) struct Ownership {
     pub(in crate::broker) namespaces: Arc<Namespaces>,
     joined: OnceLock<Joined>,
     pub(super) isolation: Isolation,
+    changes: Arc<Changes>,
     pub(super) meter: Arc<Mutex<LoadMeter>>,
     pub(in crate::broker) history: Arc<TrafficHistory>,
     stop: Shutdown,
     outdated: Shutdown,
-    /// The last probe of each owner's address.
-    probes: Mutex<BTreeMap<BrokerInstance, Instant>>,
+    /// The recent probe of each owner's address, whose result concurrent lookups share.
+    probes: Mutex<BTreeMap<BrokerInstance, Probe>>,
 }
 
 impl Ownership {
@@ -108,6 +128,7 @@ impl Ownership {
             topics,
             namespaces: Arc::new(namespaces),
             joined: OnceLock::new(),
+            changes: Arc::default(),
             meter: Arc::default(),
             history: Arc::default(),
             stop: Shutdown::new(),
@@ -156,7 +177,9 @@ impl Ownership {
         let driver =
             Driver::new(runtime.clone(), Arc::clone(metadata), Arc::clone(&self.topics), instance);
         runtime.tasks.spawn("ownership", driver.run(receiver, self.stop.signal()));
-        let watching = driver::watch(runtime.clone(), Arc::clone(metadata), inputs.clone());
+        let changes = Arc::clone(&self.changes);
+        let watching =
+            driver::watch(runtime.clone(), Arc::clone(metadata), inputs.clone(), changes);
         self.spawn_until_stop("ownership watch", watching);
         let namespaces = Arc::clone(&self.namespaces);
         self.spawn_until_stop("namespace watch", async move { namespaces.follow().await });
@@ -235,7 +258,7 @@ impl Ownership {
         }
         let joined = self.joined()?;
         for _ in 0..LOOKS_MAX {
-            let owner = self.live_owner(&bundle).await?;
+            let owner = self.live_owner(&bundle).await?.owner;
             let is_own = owner.as_ref().is_some_and(|(owner, _)| *owner == joined.instance);
             if let Some((_, addresses)) = owner.filter(|_| !is_own) {
                 return Ok(Lookup::Remote(addresses));
@@ -296,10 +319,10 @@ impl Ownership {
             Ok(Leader { node_id: Leader::narrow(start.0), addresses, epoch })
         };
         if !self.topics.is_served(bundle) {
-            // Read before the owner: clients would keep a former owner that came with a newer epoch.
-            let record = OwnershipRecord::load(&self.metadata, bundle).await?;
-            let epoch = self.leader_epoch(bundle, record.map_or(0, |record| record.epoch)).await?;
-            let owner = match self.live_owner(bundle).await? {
+            // From one read: clients would keep a former owner that came with a newer epoch.
+            let Recorded { epoch, owner, .. } = self.live_owner(bundle).await?;
+            let epoch = self.leader_epoch(bundle, epoch).await?;
+            let owner = match owner {
                 Some(owner) => owner,
                 None => self.candidate(bundle).await?,
             };
@@ -313,26 +336,38 @@ impl Ownership {
         leader((joined.instance, joined.addresses.clone()), epoch)
     }
 
-    /// Returns the recorded owner if it is registered.
-    async fn live_owner(
-        &self,
-        bundle: &Bundle,
-    ) -> Result<Option<(BrokerInstance, BrokerAddresses)>, BrokerError> {
-        let record = OwnershipRecord::load(&self.metadata, bundle).await?;
-        let Some(owner) = record.and_then(|record| record.owner) else { return Ok(None) };
-        let Some(found) = self.metadata.get(&owner.key()).await? else { return Ok(None) };
+    /// Reads the owner of a bundle, after a short wait for the release if it is stopping.
+    async fn live_owner(&self, bundle: &Bundle) -> Result<Recorded, BrokerError> {
+        let recorded = self.read_owner(bundle).await?;
+        let Some(version) = recorded.leaving else { return Ok(recorded) };
+        // After the time limit the stopping owner is named after all.
+        let _ = self.runtime.clock.timeout(RELEASE_WAIT, self.changes.after(bundle, version)).await;
+        self.read_owner(bundle).await
+    }
+
+    async fn read_owner(&self, bundle: &Bundle) -> Result<Recorded, BrokerError> {
+        let Some(stored) = self.metadata.get(&OwnershipRecord::key(bundle)).await? else {
+            return Ok(Recorded::default());
+        };
+        let record = OwnershipRecord::decode(&stored.value).map_err(BrokerError::Metadata)?;
+        let unowned = Recorded { epoch: record.epoch, ..Recorded::default() };
+        let Some(owner) = record.owner else { return Ok(unowned) };
+        let Some(found) = self.metadata.get(&owner.key()).await? else { return Ok(unowned) };
         let broker = BrokerRecord::decode(&found.value).map_err(BrokerError::Metadata)?;
         if self.is_refused(owner, &broker).await {
             reached!("ownership: nobody listens at the owner's address");
             let gone = Expect::Version(found.version);
             match self.metadata.delete(&owner.key(), gone).await {
-                Ok(()) => return Ok(None),
+                Ok(()) | Err(MetadataError::VersionMismatch { found: None, .. }) => {
+                    return Ok(unowned);
+                }
                 // The record has just been renewed: the broker is alive.
                 Err(MetadataError::VersionMismatch { .. }) => {}
                 Err(error) => return Err(error.into()),
             }
         }
-        Ok(Some((owner, broker.addresses)))
+        let leaving = broker.leaving.then_some(stored.version);
+        Ok(Recorded { owner: Some((owner, broker.addresses)), leaving, ..unowned })
     }
 
     /// Returns whether another broker's address refuses connections: then its process has ended,
@@ -340,23 +375,23 @@ impl Ownership {
     /// middlebox refuses for it, the broker registers again at its next heartbeat and one bundle
     /// has moved.
     async fn is_refused(&self, owner: BrokerInstance, broker: &BrokerRecord) -> bool {
+        if self.joined.get().is_none_or(|joined| joined.instance == owner) {
+            return false;
+        }
         let now = self.runtime.clock.now();
-        {
+        let probe = {
             let mut probes = self.probes.lock();
-            let is_recent = probes.get(&owner).is_some_and(|last| now.since(*last) < PROBE_REST);
-            if is_recent || self.joined.get().is_none_or(|joined| joined.instance == owner) {
-                return false;
+            probes.retain(|_, (began, _)| now.since(*began) < PROBE_REST);
+            Arc::clone(&probes.entry(owner).or_insert_with(|| (now, Arc::default())).1)
+        };
+        let probing = || async {
+            let connecting = self.runtime.network.connect(broker.addresses.pulsar_address());
+            match self.runtime.clock.timeout(PROBE_LIMIT, connecting).await {
+                Ok(Err(error)) => error.kind() == std::io::ErrorKind::ConnectionRefused,
+                Ok(Ok(_)) | Err(_) => false,
             }
-            if probes.len() >= registration::BROKERS_MAX {
-                probes.clear();
-            }
-            probes.insert(owner, now);
-        }
-        let connecting = self.runtime.network.connect(broker.addresses.pulsar_address());
-        match self.runtime.clock.timeout(PROBE_LIMIT, connecting).await {
-            Ok(Err(error)) => error.kind() == std::io::ErrorKind::ConnectionRefused,
-            Ok(Ok(_)) | Err(_) => false,
-        }
+        };
+        *probe.get_or_init(probing).await
     }
 
     async fn candidate(
@@ -404,7 +439,7 @@ impl Ownership {
         bundle: &Bundle,
     ) -> Result<Option<BrokerAddresses>, BrokerError> {
         let own = self.joined()?.instance;
-        let owner = self.live_owner(bundle).await?;
+        let owner = self.live_owner(bundle).await?.owner;
         Ok(owner.filter(|(instance, _)| *instance != own).map(|(_, addresses)| addresses))
     }
 
@@ -433,6 +468,9 @@ impl Ownership {
     /// Deletes this broker's registration and ends its tasks.
     pub(in crate::broker) async fn end(&self) {
         if let Ok(joined) = self.joined() {
+            if !self.known_peers().is_empty() {
+                self.runtime.clock.sleep(LINGER).await;
+            }
             joined.registration.end().await;
         }
         self.stop.trigger();

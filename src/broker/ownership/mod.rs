@@ -5,6 +5,7 @@
 
 mod availability;
 pub mod bundle;
+mod changes;
 mod division;
 mod division_record;
 mod driver;

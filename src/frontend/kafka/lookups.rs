@@ -1,6 +1,6 @@
 //! Finds the topics, partitions and leaders that one request names. Each is read from metadata at most once.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
 
@@ -17,7 +17,7 @@ use crate::kafka_protocol::{ErrorCode, Uuid};
 /// Topic ids whose names are remembered, and partitions of a connection. At the limit all are forgotten.
 const NAMES_MAX: usize = 200_000;
 const PARTITIONS_MAX: usize = 20_000;
-/// Partitions that one request loads at the same time.
+/// Topics, leaders or partitions that one request reads or loads at the same time.
 const LOADS_MAX: usize = 32;
 /// Partitions of a request after which other tasks get a turn.
 const KEYS_PER_TURN: usize = 1024;
@@ -107,16 +107,46 @@ impl<'a> Lookups<'a> {
         Ok(name.ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?)
     }
 
+    /// Reads named topics concurrently, so that [`Self::topic`] knows them.
+    pub(super) async fn read_topics(&mut self, names: &[&str]) {
+        let call = self.call;
+        let permitted = names.iter().filter_map(|text| {
+            let name = call.topic_name(text).ok()?;
+            call.permits(self.operation, Object::Topic(&name))
+                .then(|| (TopicKey::named(text), name))
+        });
+        let permitted: Vec<_> = permitted.collect::<BTreeMap<_, _>>().into_iter().collect();
+        for group in permitted.chunks(LOADS_MAX) {
+            let reading = join_all(group.iter().map(|(_, name)| call.broker.kafka_topic(name)));
+            for ((key, _), found) in group.iter().zip(reading.await) {
+                let found = found.inspect(|topic| self.remember(topic)).map_err(Refusal::from);
+                self.topics.insert(key.clone(), found);
+            }
+        }
+    }
+
+    /// Finds the leaders of all partitions of these topics concurrently, so that [`Self::leader`] knows them.
+    pub(super) async fn find_leaders(&mut self, topics: &[&KafkaTopic]) {
+        let (call, mut bundles) = (self.call, BTreeSet::new());
+        for topic in topics {
+            for name in (0..).map_while(|index| topic.partition(index)) {
+                let Ok(bundle) = call.broker.bundle_of(&name).await else { break };
+                bundles.insert(bundle);
+            }
+        }
+        for group in Vec::from_iter(bundles).chunks(LOADS_MAX) {
+            let leaders = join_all(group.iter().map(|bundle| leader_of(call, bundle))).await;
+            self.leaders.extend(group.iter().cloned().zip(leaders));
+        }
+    }
+
     /// Returns the leader of a partition and its epoch, if there is one at the moment.
     pub(super) async fn leader(&mut self, partition: &TopicName) -> Option<(Node, i32)> {
-        let call = self.call;
-        let bundle = call.broker.bundle_of(partition).await.ok()?;
+        let bundle = self.call.broker.bundle_of(partition).await.ok()?;
         if let Some(known) = self.leaders.get(&bundle) {
             return known.clone();
         }
-        let leader = Box::pin(call.broker.leader(&bundle)).await.ok();
-        let leader =
-            leader.and_then(|one| Some((call.node(one.node_id, &one.addresses)?, one.epoch)));
+        let leader = leader_of(self.call, &bundle).await;
         self.leaders.insert(bundle, leader.clone());
         leader
     }
@@ -181,4 +211,9 @@ impl<'a> Lookups<'a> {
         }
         refusal
     }
+}
+
+async fn leader_of(call: &Call, bundle: &Bundle) -> Option<(Node, i32)> {
+    let leader = Box::pin(call.broker.leader(bundle)).await.ok()?;
+    Some((call.node(leader.node_id, &leader.addresses)?, leader.epoch))
 }

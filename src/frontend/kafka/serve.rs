@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
+use futures_util::{FutureExt, StreamExt};
 use tokio::io::ReadHalf;
 
 use super::api::{self, Answer, Close, Writers};
@@ -173,6 +173,10 @@ impl Requests {
                 false => api::start(&self.connection, frame)?,
             };
             self.running.push_back(answer);
+            // A refusal is ready at once, and must not wait while later requests look up their leaders.
+            while is_produce && let Some(answer) = self.running.next().now_or_never().flatten() {
+                self.answer(answer)?;
+            }
         }
     }
 

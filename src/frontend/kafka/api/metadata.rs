@@ -72,7 +72,10 @@ async fn describe(call: &Call, request: Request) -> Result<Response, BrokerError
             .operations(Object::Cluster, request.include_cluster_authorized_operations),
         ..Response::default()
     };
-    for (key, topic) in topics(call, &request, &mut lookups).await? {
+    let topics = topics(call, &request, &mut lookups).await?;
+    let found: Vec<_> = topics.iter().filter_map(|(_, topic)| topic.as_ref().ok()).collect();
+    lookups.find_leaders(&found).await;
+    for (key, topic) in topics {
         // Clients take an answer without a name to be about an id.
         let has_name = !key.name.is_empty() || key.id == Uuid(0) || call.version() < 12;
         let name = has_name.then(|| key.name.to_string());
@@ -110,6 +113,8 @@ async fn topics(
         let all = all.filter(|topic| call.permits(Operation::Describe, Object::Topic(&topic.name)));
         return Ok(all.map(|topic| (TopicKey::new("", topic.id), Ok(topic))).collect());
     };
+    let names: Vec<_> = named.iter().filter_map(|topic| topic.name.as_deref()).collect();
+    lookups.read_topics(&names).await;
     let (mut found, mut seen, mut created) = (Vec::new(), BTreeSet::new(), 0);
     for MetadataRequestTopic { topic_id, name } in named {
         let key = match name.as_deref().filter(|name| !name.is_empty()) {
