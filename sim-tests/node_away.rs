@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use bytes::BytesMut;
-use seawall::domain::{EntryId, ReadRequest};
+use seawall::domain::{EntryId, FormatLevel, Formats, ReadRequest};
 use seawall::kafka_protocol::messages::metadata as kafka_metadata;
 use seawall::kafka_protocol::{
     Api, ErrorCode, RequestHeader, decode_response, encode_request, next_frame,
@@ -36,6 +36,11 @@ fn one_ledger(plan: &mut Plan) {
     on_bookies(plan, 3);
     plan.ledger_entries_max = 10_000;
     (plan.check_interval, plan.lost_bookie_grace) = (NEVER, NEVER);
+}
+
+fn two_brokers(plan: &mut Plan) {
+    one_ledger(plan);
+    plan.shape.brokers = 2;
 }
 
 fn others(name: &str) -> Vec<&'static str> {
@@ -200,10 +205,6 @@ fn a_cut_off_node_lets_go_and_serves_again_when_it_is_back() {
 
 #[test]
 fn a_broker_that_reaches_metadata_but_no_bookie_hands_over() {
-    let two_brokers = |plan: &mut Plan| {
-        one_ledger(plan);
-        plan.shape.brokers = 2;
-    };
     scenario_with(Topology::Swarm, two_brokers, |mut stage| async move {
         stage.keep_everything().await;
         let mut acknowledged = publish_on(&mut stage, 5).await;
@@ -243,11 +244,15 @@ fn a_frozen_leader_costs_the_others_no_session() {
 /// Nothing is published at the former owner, so no fence stops a write of its own.
 #[test]
 fn a_broker_without_metadata_closes_a_topic_that_another_has_taken() {
-    let two_brokers = |plan: &mut Plan| {
-        one_ledger(plan);
-        plan.shape.brokers = 2;
-    };
-    scenario_with(Topology::Swarm, two_brokers, |mut stage| async move {
+    closes_a_topic_that_another_has_taken(two_brokers);
+    closes_a_topic_that_another_has_taken(|plan| {
+        two_brokers(plan);
+        plan.formats = Formats::writing(FormatLevel::Seven);
+    });
+}
+
+fn closes_a_topic_that_another_has_taken(change: fn(&mut Plan)) {
+    scenario_with(Topology::Swarm, change, |mut stage| async move {
         stage.keep_everything().await;
         publish_on(&mut stage, 5).await;
         let (name, former) = owner(&mut stage).await;
@@ -257,7 +262,7 @@ fn a_broker_without_metadata_closes_a_topic_that_another_has_taken() {
         assert_eq!(former.loaded_topics().len(), 1, "it goes on while nobody takes the topic");
         stage.ask_only(Some(if name == "broker-0" { "broker-1" } else { "broker-0" }));
         publish_on(&mut stage, 5).await;
-        stage.pass(Duration::from_secs(4)).await;
+        stage.pass(Duration::from_secs(10)).await;
         assert!(former.loaded_topics().is_empty());
     });
 }

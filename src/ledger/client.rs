@@ -138,7 +138,8 @@ impl LedgerClient {
         self.check_space(quorum, priority)?;
         let pool = &WithReserve { pool: Arc::clone(bookies), need, priority };
         let records = &records.creating_with(priority);
-        let record = create_record(records, pool, random, spread, purpose, reserved).await?;
+        let record =
+            create_record(records, pool, random, spread, config, purpose, reserved).await?;
         let ensemble = record.fragments.iter().flat_map(|fragment| &fragment.ensemble);
         for vacancy in ensemble.filter(|bookie| bookie.is_vacancy()) {
             reached!("ledger: created with a vacancy");

@@ -39,6 +39,10 @@ settings! {
         /// available, and no ledger is created if an ack quorum would share too few racks.
         #[allowed(1..=ENSEMBLE_MAX)]
         pub racks_min: u32 = 1,
+        /// The configured write quorum. A ledger with a higher one gets no vacancy unless the cluster
+        /// has so many bookies, because nothing could fill it.
+        #[internal]
+        pub write_quorum: u32 = 3,
         /// Receives every confirmation of a writer.
         #[internal]
         pub observer: WriterObserver = WriterObserver::default(),

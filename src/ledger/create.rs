@@ -7,7 +7,9 @@
 
 use super::ensemble::{Spread, choose_ensemble};
 use super::records::Records;
-use super::{BookiePool, CreateError, ENSEMBLE_MAX, Fragment, LedgerRecord, LedgerState};
+use super::{
+    BookiePool, CreateError, ENSEMBLE_MAX, Fragment, LedgerConfig, LedgerRecord, LedgerState,
+};
 use crate::domain::{CreatorToken, EntryId, LedgerId};
 use crate::metadata::MetadataError;
 use crate::reached;
@@ -23,6 +25,7 @@ pub(super) async fn create_record(
     bookies: &dyn BookiePool,
     random: &Random,
     wished: Spread,
+    config: &LedgerConfig,
     purpose: &str,
     reserved: Option<LedgerId>,
 ) -> Result<LedgerRecord, CreateError> {
@@ -31,6 +34,12 @@ pub(super) async fn create_record(
         return Err(MetadataError::Refused(reason).into());
     }
     let (quorum, ensemble) = choose_ensemble(bookies, wished, random)?;
+    let available = ensemble.iter().filter(|bookie| !bookie.is_vacancy()).count() as u32;
+    if quorum.write > available.max(config.write_quorum)
+        && !records.has_bookies(quorum.write).await?
+    {
+        return Err(CreateError::NotEnoughBookies { needed: quorum.write, available });
+    }
     if quorum.ensemble < wished.quorum.ensemble {
         reached!("ledger: spread over fewer bookies than wished for");
     }

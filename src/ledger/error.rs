@@ -9,7 +9,7 @@ pub enum CreateError {
     /// Too few bookies accept writes.
     #[error("need {needed} bookies, {available} take writes")]
     NotEnoughBookies {
-        /// The ack quorum.
+        /// The ack quorum; the write quorum if the cluster never had so many bookies.
         needed: u32,
         available: u32,
     },

@@ -28,7 +28,7 @@ pub use reader::LedgerReader;
 pub use record::{
     ClosedLedger, ENSEMBLE_MAX, Fragment, LedgerRecord, LedgerState, Quorum, QuorumError,
 };
-pub use records::LEDGER_IDS;
+pub use records::{COOKIES_PREFIX, LEDGER_IDS};
 pub use remote_bookie::{RemoteBookie, RemoteBookieConfig};
 pub use writer::{Confirmation, FenceCheck, LedgerWriter, WriterEvents, WriterObserver};
 

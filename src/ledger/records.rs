@@ -10,6 +10,9 @@ use crate::metadata::{Expect, Metadata, MetadataError, RestoreRecord, Revision};
 /// The counter of ledger ids in metadata.
 pub const LEDGER_IDS: &str = "/ledger-id";
 
+/// The prefix of the records of all bookies that have joined the cluster and were not decommissioned.
+pub const COOKIES_PREFIX: &str = "/cookies/";
+
 /// A record and the version that its next change must name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct VersionedRecord {
@@ -98,6 +101,12 @@ impl Records {
     /// Returns a new ledger id, unique in the cluster.
     pub(super) async fn next_id(&self) -> Result<LedgerId, MetadataError> {
         self.metadata.next_number(LEDGER_IDS).await.map(LedgerId)
+    }
+
+    /// Returns whether the cluster has this many bookies, those that are away included.
+    pub(super) async fn has_bookies(&self, count: u32) -> Result<bool, MetadataError> {
+        let cookies = self.metadata.list(COOKIES_PREFIX, None, count as usize).await?;
+        Ok(cookies.len() == count as usize)
     }
 
     /// Returns the trace of a restore: records of ledgers that it covers may be out of date.

@@ -108,6 +108,14 @@ fn a_ledger_is_spread_over_fewer_bookies_but_never_on_fewer_copies() {
 }
 
 #[test]
+fn a_vacancy_that_no_bookie_of_the_cluster_could_fill_is_refused() {
+    in_runtime(|| async {
+        let created = Cluster::new(3).client.create(quorum(5, 5, 2), "test", Recorder::new()).await;
+        assert!(matches!(created, Err(CreateError::NotEnoughBookies { needed: 5, available: 3 })));
+    });
+}
+
+#[test]
 fn a_lost_answer_to_the_creation_is_seen_through() {
     in_runtime(|| async {
         let cluster = Cluster::new(1);

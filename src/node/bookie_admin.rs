@@ -6,9 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use async_trait::async_trait;
 use serde::de::DeserializeOwned;
 
-use super::bookie_registry::{BOOKIES_PREFIX, BookieRecord, COOKIES_PREFIX, CookieRecord};
+use super::bookie_registry::{BOOKIES_PREFIX, BookieRecord, CookieRecord};
 use crate::domain::BookieId;
 use crate::frontend::admin::{BookieAdmin, BookieRefusal, BookieRow, UnderReplicatedRow};
+use crate::ledger::COOKIES_PREFIX;
 use crate::ledger::repair::{
     DrainRecord, DrainState, Drains, Markers, RepairProgress, names_bookie,
 };

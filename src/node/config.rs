@@ -282,6 +282,7 @@ impl NodeConfig {
         (self.bookie.formats, self.broker.formats) = (formats, formats);
         let quorum = self.replication.quorum();
         (self.broker.quorum, self.broker.cursor_quorum) = (quorum, quorum);
+        self.ledger.write_quorum = quorum.write;
         self.pulsar_frontend.listen = self.plain_address(&self.pulsar);
         self.pulsar_frontend.advertised = self.pulsar.advertised();
     }

@@ -146,13 +146,18 @@ impl BundleLog {
     pub(in crate::broker) async fn is_owned(&self) -> Result<bool, ManagedLedgerError> {
         let writer = self.writer.lock().clone();
         let Some(writer) = writer.filter(|_| !self.has_ended()) else { return Ok(false) };
-        if writer.check_fenced().await == FenceCheck::NotFenced {
+        let proof = writer.check_fenced().await;
+        if proof == FenceCheck::NotFenced {
             return Ok(true);
         }
         let loading = LogRecord::load(&self.services.metadata, &self.bundle);
         let found = self.services.runtime.clock.timeout(RECORD_LIMIT, loading).await;
-        let found = found.map_err(|late| ManagedLedgerError::Metadata(late.to_string()))??;
-        let is_owned = found.is_some_and(|(record, _)| record.owner == Some(self.owner));
+        let is_owned = match found.map_err(|late| ManagedLedgerError::Metadata(late.to_string())) {
+            Ok(Ok(found)) => found.is_some_and(|(record, _)| record.owner == Some(self.owner)),
+            // Whoever fenced the segment, no other can begin without metadata.
+            _ if proof == FenceCheck::Fenced => false,
+            Ok(Err(error)) | Err(error) => return Err(error),
+        };
         if !is_owned {
             reached!("bundle log: its record names another owner");
             self.end("another owner has taken the log of the bundle");

@@ -14,13 +14,14 @@ use crate::runtime::Clock;
 
 /// Asks the bookies of the last fragment for the last add confirmed, without fencing. Every answer
 /// is safe because a last add confirmed is only sent after the fact; a lower one is only stale.
-/// Waits until the answers cover every possible ack quorum, or for all bookies.
+/// Waits until the answers cover every possible ack quorum, or for all bookies. Also returns whether
+/// they cover it; otherwise the result may be far behind.
 pub(in crate::ledger) async fn ask_last_add_confirmed(
     clock: &Clock,
     bookies: &Arc<dyn BookiePool>,
     config: &LedgerConfig,
     record: &LedgerRecord,
-) -> Result<EntryId, LedgerReadError> {
+) -> Result<(EntryId, bool), LedgerReadError> {
     let Some(last) = record.fragments.last() else {
         return Err(LedgerReadError::NoLedger(record.ledger));
     };
@@ -46,8 +47,10 @@ pub(in crate::ledger) async fn ask_last_add_confirmed(
             Ok(Ok(answer)) => {
                 heard |= 1 << position;
                 highest = highest.max(answer.last_add_confirmed);
-                if every_write_set_covered(record.quorum, |p| heard >> p & 1 == 1) {
-                    break;
+                if every_write_set_covered(record.quorum, |p| {
+                    heard >> p & 1 == 1 || last.ensemble[p].is_vacancy()
+                }) {
+                    return Ok((highest, true));
                 }
             }
             Ok(Err(error)) if weight(&error) > weight(&worst) => worst = error,
@@ -67,7 +70,7 @@ pub(in crate::ledger) async fn ask_last_add_confirmed(
             last: worst,
         });
     }
-    Ok(highest)
+    Ok((highest, false))
 }
 
 /// Waits until a bookie of the last fragment knows a last add confirmed above `beyond` (long poll).

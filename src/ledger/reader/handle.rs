@@ -75,7 +75,7 @@ impl LedgerReader {
             record = self.read_record_again().await?;
         }
         if !is_closed(&record) {
-            let confirmed =
+            let (confirmed, _) =
                 ask_last_add_confirmed(&self.clock, &self.bookies, &self.config, &record).await?;
             let mut known = self.lock();
             known.confirmed = known.confirmed.max(confirmed);

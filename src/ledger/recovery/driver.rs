@@ -108,28 +108,38 @@ impl Recoverer {
         let LedgerRecord { purpose, fragments, .. } = &claimed.record;
         tracing::info!(%ledger, %purpose, fragments = fragments.len(), "recovery begins");
         let restored = self.records.restored().await?;
-        if restored.is_some_and(|restored| restored.covers(LEDGER_IDS, ledger.counted())) {
+        let is_restored = restored.is_some_and(|one| one.covers(LEDGER_IDS, ledger.counted()));
+        if is_restored {
             self.bring_back_strays(&claimed.record).await?;
         }
-        let end = self.find_end(&claimed.record).await?;
+        let end = self.find_end(&claimed.record, is_restored).await?;
         let closed = close(&self.records, claimed, &end).await;
         // Also after an error, because the ledger may be closed all the same.
         for (bookie, first) in end.gaps {
             reached!("ledger recovery: a gap was reported");
+            // The writer may not have reported all that it dropped for a bookie that is away.
+            let first = if self.bookies.is_reachable(bookie) { first } else { EntryId::FIRST };
             self.reporter.report(ledger, bookie, first);
         }
         closed
     }
 
-    async fn find_end(&self, record: &LedgerRecord) -> Result<RecoveredEnd, RecoveryError> {
+    async fn find_end(
+        &self,
+        record: &LedgerRecord,
+        is_restored: bool,
+    ) -> Result<RecoveredEnd, RecoveryError> {
         let machine = RecoveryMachine::new(
             record.clone(),
             self.config.recovery_read_batch,
             self.config.add_timeout,
         );
-        let Some(machine) = machine else {
+        let Some(mut machine) = machine else {
             return Err(RecoveryError::NoLedger(record.ledger));
         };
+        if is_restored {
+            machine.distrust_vacancies();
+        }
         let (sender, answers) = mailbox(QUEUE_NOMINAL);
         let attempt = Attempt {
             recoverer: self,

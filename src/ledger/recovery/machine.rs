@@ -97,7 +97,9 @@ pub struct RecoveryMachine {
     add_timeout: Duration,
     phase: Phase,
     votes: Vec<Vote>,
-    /// The highest entry of each position when it was fenced; `None` without an answer.
+    /// False if the record may be out of date, so that a vacancy may have been filled.
+    trusts_vacancies: bool,
+    /// The highest entry that each position is known to have; `None` while it has not answered.
     last_entries: Vec<Option<EntryId>>,
     heard: EntryId,
     start: EntryId,
@@ -135,6 +137,7 @@ impl RecoveryMachine {
             add_timeout,
             phase: Phase::Fencing,
             votes: initial_votes(&fragment, &Vote::Fenced),
+            trusts_vacancies: true,
             last_entries: vec![None; fragment.ensemble.len()],
             heard: EntryId::NONE,
             start: EntryId::NONE,
@@ -151,10 +154,21 @@ impl RecoveryMachine {
         })
     }
 
+    /// Makes vacancies count like bookies that do not answer. A record from a backup of metadata does not
+    /// show a bookie that took the position later.
+    pub fn distrust_vacancies(&mut self) {
+        self.trusts_vacancies = false;
+        self.votes = initial_votes(&self.fragment, &self.vacant_vote(Vote::Fenced));
+    }
+
+    fn vacant_vote(&self, trusted: Vote) -> Vote {
+        if self.trusts_vacancies { trusted } else { Vote::Other("may have been filled".to_owned()) }
+    }
+
     /// Handles the answer to [`RecoveryEffect::Fence`].
     pub fn fence_answered(&mut self, position: usize, answer: Result<LastAddConfirmed, ReadError>) {
-        if let (Ok(answer), Some(last)) = (&answer, self.last_entries.get_mut(position)) {
-            *last = Some(answer.last_entry);
+        if let Some(last) = self.last_entries.get_mut(position) {
+            *last = Some(answer.as_ref().map_or(EntryId::NONE, |answer| answer.last_entry));
         }
         if self.phase != Phase::Fencing || position >= self.votes.len() {
             return;
@@ -296,7 +310,7 @@ impl RecoveryMachine {
         self.next = first;
         // The entry that is measured may be in an earlier fragment.
         let fragment = self.record.fragment_of(first).unwrap_or(&self.fragment);
-        self.votes = initial_votes(fragment, &Vote::Absent);
+        self.votes = initial_votes(fragment, &self.vacant_vote(Vote::Absent));
         self.is_read_due = true;
     }
 
@@ -435,8 +449,8 @@ impl RecoveryMachine {
         }));
     }
 
-    /// Returns the bookies that may lack entries: recovered ones, or confirmed ones that the writer
-    /// still retained. It has reported those that it dropped.
+    /// Returns the bookies that may lack entries: recovered ones, or confirmed ones beyond their last.
+    /// One that is merely slow to answer may lack those that the writer still retained.
     fn gaps(&mut self) -> BTreeMap<BookieId, EntryId> {
         let mut gaps = self.write_back.gaps();
         if self.record.quorum.write == self.record.quorum.ack {

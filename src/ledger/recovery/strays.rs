@@ -26,7 +26,7 @@ impl Recoverer {
         record: &LedgerRecord,
     ) -> Result<(), RecoveryError> {
         let Some(fragment) = record.fragments.last() else { return Ok(()) };
-        for bookie in self.bookies.writable() {
+        for bookie in self.bookies.registered() {
             if !fragment.ensemble.contains(&bookie) {
                 self.bring_back_from(bookie, record, fragment).await?;
             }

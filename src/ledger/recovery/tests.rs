@@ -22,10 +22,8 @@ fn fencing(quorum: (u32, u32, u32)) -> RecoveryMachine {
     fencing_to_read(quorum, 2)
 }
 
-/// Returns a recovery that waits for the answers to its fences and reads `batch` entries per
-/// request.
-fn fencing_to_read(quorum: (u32, u32, u32), batch: u32) -> RecoveryMachine {
-    let record = LedgerRecord {
+fn in_recovery(quorum: (u32, u32, u32)) -> LedgerRecord {
+    LedgerRecord {
         format: 1,
         ledger: LEDGER,
         creator: CreatorToken(1),
@@ -36,7 +34,13 @@ fn fencing_to_read(quorum: (u32, u32, u32), batch: u32) -> RecoveryMachine {
             ensemble: (1..=u64::from(quorum.0)).map(BookieId).collect(),
         }],
         purpose: String::new(),
-    };
+    }
+}
+
+/// Returns a recovery that waits for the answers to its fences and reads `batch` entries per
+/// request.
+fn fencing_to_read(quorum: (u32, u32, u32), batch: u32) -> RecoveryMachine {
+    let record = in_recovery(quorum);
     let mut recovery = RecoveryMachine::new(record, batch, Duration::from_secs(10)).unwrap();
     assert_eq!(recovery.poll(NOW).len(), quorum.0 as usize);
     recovery
@@ -319,4 +323,26 @@ fn the_length_of_what_was_known_is_read() {
     let effects = recovery.poll(NOW);
     let Some(RecoveryEffect::Close(end)) = ends(&effects) else { panic!("{effects:?}") };
     assert_eq!((end.last_entry, end.length), (EntryId(1), 2));
+}
+
+#[test]
+fn a_vacancy_counts_as_absent_unless_the_record_is_from_a_backup() {
+    for is_restored in [false, true] {
+        let ensemble = vec![BookieId(1), BookieId(2), BookieId::vacancy(2)];
+        let record = LedgerRecord {
+            fragments: vec![Fragment { first_entry: EntryId::FIRST, ensemble }],
+            ..in_recovery((3, 3, 2))
+        };
+        let mut recovery = RecoveryMachine::new(record, 2, Duration::from_secs(10)).unwrap();
+        if is_restored {
+            recovery.distrust_vacancies();
+        }
+        assert_eq!(recovery.poll(NOW).len(), 2, "only bookies are fenced");
+        recovery.fence_answered(0, Ok(FENCED));
+        assert_eq!(asked(&recovery.poll(NOW)).is_empty(), is_restored);
+        recovery.fence_answered(1, Ok(FENCED));
+        recovery.poll(NOW);
+        recovery.read_answered(0, EntryId::FIRST, Err(ReadError::Absent), NOW);
+        assert_eq!(ends(&recovery.poll(NOW)).is_none(), is_restored);
+    }
 }

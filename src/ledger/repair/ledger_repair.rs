@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use super::copy::Copier;
 use super::lock::LedgerLock;
-use super::plan::{has_spare, plan};
+use super::plan::plan;
 use super::{
     BookieStatus, BookieStatuses, CopyFailure, CopyMachine, CopyOrder, Pacer, RepairAction,
     RepairConfig, RepairMarker, RepairStats, RepairTask,
@@ -19,7 +19,9 @@ use crate::domain::{BookieId, EntryId, Instant, LedgerId};
 use crate::ledger::ensemble::{Placement, Spread};
 use crate::ledger::reader::ask_last_add_confirmed;
 use crate::ledger::records::{Records, Swap, VersionedRecord};
-use crate::ledger::{BookiePool, LedgerClient, LedgerConfig, LedgerRecord, LedgerState, Quorum};
+use crate::ledger::{
+    BookiePool, Fragment, LedgerClient, LedgerConfig, LedgerRecord, LedgerState, Quorum,
+};
 use crate::metadata::{Metadata, MetadataError};
 use crate::runtime::{Random, Runtime};
 use crate::{in_state, invariant, reached};
@@ -94,17 +96,45 @@ impl Environment {
         takers
     }
 
-    /// Returns the highest entry of an open ledger that is known to be confirmed. A closed ledger
-    /// does not need it.
-    pub(super) async fn confirmed(&self, record: &LedgerRecord) -> EntryId {
+    /// Returns the highest entry of an open ledger that is known to be confirmed, and whether enough
+    /// bookies answered for it to be recent. A closed ledger does not need it.
+    pub(super) async fn confirmed(&self, record: &LedgerRecord) -> (EntryId, bool) {
         if matches!(record.state, LedgerState::Closed { .. }) {
-            return EntryId::NONE;
+            return (EntryId::NONE, true);
         }
         let (clock, config) = (&self.runtime.clock, &self.ledger_config);
-        match ask_last_add_confirmed(clock, &self.bookies, config, record).await {
-            Ok(confirmed) => confirmed,
-            Err(_) => record.fragments.last().map_or(EntryId::NONE, |f| f.first_entry.previous()),
-        }
+        let floor = record.fragments.last().map_or(EntryId::NONE, |f| f.first_entry.previous());
+        ask_last_add_confirmed(clock, &self.bookies, config, record).await.unwrap_or((floor, false))
+    }
+
+    /// Chooses one of `takers` for a position of an ensemble.
+    fn choose_target(
+        &self,
+        takers: &[BookieId],
+        quorum: Quorum,
+        ensemble: &[BookieId],
+        position: usize,
+    ) -> Option<BookieId> {
+        let placement = Placement {
+            writable: takers,
+            rack_of: &|bookie| self.bookies.rack(bookie),
+            spread: Spread { quorum, racks_min: self.ledger_config.racks_min },
+        };
+        let chosen = placement.replacements(ensemble, &[position], &self.random);
+        chosen.first().map(|(_, bookie)| *bookie)
+    }
+
+    /// Returns whether one of `takers` can replace a position of the fragment that takes no copies.
+    pub(super) fn has_spare(
+        &self,
+        takers: &[BookieId],
+        quorum: Quorum,
+        fragment: &Fragment,
+    ) -> bool {
+        let ensemble = &fragment.ensemble;
+        (0..ensemble.len())
+            .filter(|position| !takers.contains(&ensemble[*position]))
+            .any(|position| self.choose_target(takers, quorum, ensemble, position).is_some())
     }
 }
 
@@ -120,7 +150,7 @@ impl Attempt<'_> {
                 reached!("repair: a marked ledger is gone");
                 return Ok(Repaired::Clean);
             };
-            let confirmed = environment.confirmed(&found.record).await;
+            let (confirmed, is_recent) = environment.confirmed(&found.record).await;
             let status = |bookie| environment.status(self.drains, bookie);
             let plan = plan(&found.record, &self.marker.flaws, status, confirmed);
             let place_of = |task: &RepairTask| (task.fragment, task.position, task.bookie);
@@ -149,6 +179,9 @@ impl Attempt<'_> {
                         Some(why) => Repaired::Later(why),
                         None if plan.is_waiting => {
                             Repaired::Later("a bookie that lacks copies is away".to_owned())
+                        }
+                        None if !is_recent && self.marker.first_entry.is_some() => {
+                            Repaired::Later("too few bookies tell how far it is written".to_owned())
                         }
                         None => Repaired::Clean,
                     });
@@ -187,7 +220,7 @@ impl Attempt<'_> {
         found: &VersionedRecord,
     ) -> Result<Step, MetadataError> {
         match task.action {
-            RepairAction::Refill => self.refill(task, found).await,
+            RepairAction::Refill => self.refill(task, place, found).await,
             RepairAction::Replace => self.replace(task, place, found).await,
         }
     }
@@ -195,6 +228,7 @@ impl Attempt<'_> {
     async fn refill(
         &mut self,
         task: RepairTask,
+        place: Place,
         found: &VersionedRecord,
     ) -> Result<Step, MetadataError> {
         match self.copy(task, task.bookie, true, &found.record).await {
@@ -202,6 +236,11 @@ impl Attempt<'_> {
                 reached!("repair: copies written again where they were missing");
                 self.environment.stats.repaired_place();
                 Ok(Step::Done)
+            }
+            // A full bookie takes no copies, perhaps for long.
+            Err(CopyFailure::Target { is_firm: true, .. }) if !can_grow(&found.record, task) => {
+                self.replace(RepairTask { action: RepairAction::Replace, ..task }, place, found)
+                    .await
             }
             Err(failure) => Ok(Step::Failed(failure.to_string())),
         }
@@ -219,7 +258,12 @@ impl Attempt<'_> {
         let kept = self.pending.take().filter(|(pending, _)| *pending == place);
         let (target, probes) = match kept {
             Some((_, target)) if !ensemble.contains(&target) => (target, true),
-            _ => match self.choose_target(found.record.quorum, ensemble, task.position) {
+            _ => match self.environment.choose_target(
+                &self.takers(),
+                found.record.quorum,
+                ensemble,
+                task.position,
+            ) {
                 Some(target) => (target, false),
                 None => return Ok(Step::Failed("no spare bookie takes the copies".to_owned())),
             },
@@ -247,25 +291,9 @@ impl Attempt<'_> {
 
     /// Returns whether the last fragment can be moved and its writer can create another ledger.
     fn has_spare(&self, record: &LedgerRecord) -> bool {
-        let takers = self.takers();
-        takers.len() >= record.quorum.ack as usize
-            && record.fragments.last().is_some_and(|last| has_spare(last, &takers))
-    }
-
-    fn choose_target(
-        &self,
-        quorum: Quorum,
-        ensemble: &[BookieId],
-        position: usize,
-    ) -> Option<BookieId> {
-        let Environment { bookies, ledger_config, random, .. } = self.environment;
-        let placement = Placement {
-            writable: &self.takers(),
-            rack_of: &|bookie| bookies.rack(bookie),
-            spread: Spread { quorum, racks_min: ledger_config.racks_min },
-        };
-        let chosen = placement.replacements(ensemble, &[position], random);
-        chosen.first().map(|(_, bookie)| *bookie)
+        let (takers, quorum) = (self.takers(), record.quorum);
+        let has_spare = |last| self.environment.has_spare(&takers, quorum, last);
+        takers.len() >= quorum.ack as usize && record.fragments.last().is_some_and(has_spare)
     }
 
     async fn copy(
@@ -322,10 +350,8 @@ impl Attempt<'_> {
         found: &VersionedRecord,
     ) -> Result<Step, MetadataError> {
         let mut record = found.record.clone();
-        let can_grow = !matches!(record.state, LedgerState::Closed { .. })
-            && record.fragments.last().is_some_and(|last| last.first_entry <= task.fragment);
         invariant!(
-            !can_grow,
+            !can_grow(&record, task),
             "ledger {}: repair replaces a bookie of the open fragment at {}",
             record.ledger,
             task.fragment
@@ -362,6 +388,12 @@ enum Step {
     Failed(String),
     /// Something changed; the repair must be planned again.
     Again,
+}
+
+/// Returns whether more entries may be confirmed in the task's fragment.
+fn can_grow(record: &LedgerRecord, task: RepairTask) -> bool {
+    !matches!(record.state, LedgerState::Closed { .. })
+        && record.fragments.last().is_some_and(|last| last.first_entry <= task.fragment)
 }
 
 fn ensemble_of(record: &LedgerRecord, fragment: EntryId) -> Option<&[BookieId]> {

@@ -134,23 +134,21 @@ pub fn plan(
     plan
 }
 
-/// Returns whether one of the bookies that take copies is not in the fragment's ensemble.
-pub(super) fn has_spare(fragment: &Fragment, takers: &[BookieId]) -> bool {
-    takers.iter().any(|bookie| !fragment.ensemble.contains(bookie))
-}
-
-/// Returns whether a ledger needs repair, but nothing can be done until a bookie returns or joins.
+/// Returns whether a ledger needs repair, but nothing can be done until a bookie returns, joins or has
+/// space again. `takers` are the bookies that take copies.
 pub(super) fn awaits_bookie(
     record: &LedgerRecord,
     flaws: &[Flaw],
     status: impl Fn(BookieId) -> BookieStatus,
     takers: &[BookieId],
+    has_spare: impl Fn(&Fragment) -> bool,
 ) -> bool {
     // Assumes that an open fragment has entries, so that no bookie has to be asked.
     let plan = plan(record, flaws, status, EntryId(i64::MAX));
-    let can_move = |fragment: Option<&Fragment>| fragment.is_some_and(|f| has_spare(f, takers));
+    let can_move = |fragment: Option<&Fragment>| fragment.is_some_and(&has_spare);
     let can_run = |task: &RepairTask| {
-        task.action == RepairAction::Refill || can_move(record.fragment_of(task.fragment))
+        (task.action == RepairAction::Refill && takers.contains(&task.bookie))
+            || can_move(record.fragment_of(task.fragment))
     };
     let can_close = plan.has_open_tail
         && (record.state == LedgerState::InRecovery || can_move(record.fragments.last()));
@@ -222,7 +220,7 @@ mod tests {
         assert_eq!(tasks, [(vacancy, RepairAction::Replace)]);
         let awaits = |takers: &[u64]| {
             let takers: Vec<BookieId> = takers.iter().copied().map(BookieId).collect();
-            awaits_bookie(&closed, &[], missing(vacancy.0), &takers)
+            awaits_bookie(&closed, &[], missing(vacancy.0), &takers, |_| takers.len() > 2)
         };
         assert!(awaits(&[1, 2]) && !awaits(&[1, 2, 3]));
     }

@@ -116,6 +116,8 @@ impl<'a> Replicator<'a> {
             // Checked without the lock: during a long absence this is all that a round does.
             if self.awaits_bookie(&marker).await {
                 reached!("repair: a ledger waits for a bookie");
+                // Its writer gets the whole grace time again once there is a spare.
+                self.memory.tails.remove(&marker.ledger);
                 self.postpone(marker.ledger);
                 continue;
             }
@@ -134,7 +136,9 @@ impl<'a> Replicator<'a> {
         let Ok(Some(found)) = environment.records.load(marker.ledger).await else { return false };
         let status = |bookie| environment.statuses.status(bookie);
         let takers = environment.takers(&BTreeSet::new());
-        awaits_bookie(&found.record, &marker.flaws, status, &takers)
+        let has_spare =
+            |fragment: &_| environment.has_spare(&takers, found.record.quorum, fragment);
+        awaits_bookie(&found.record, &marker.flaws, status, &takers, has_spare)
     }
 
     async fn try_one(&mut self, session: SessionId, ledger: LedgerId) -> Result<(), MetadataError> {

@@ -260,7 +260,12 @@ impl Driver {
                     stopped.push(done);
                 }
                 Input::TimeReached => self.timer_at = None,
-                Input::Abandon => return false,
+                Input::Abandon => {
+                    for (bookie, first) in self.machine.abandon() {
+                        turns.reporter.report(self.ledger, bookie, first);
+                    }
+                    return false;
+                }
             }
         }
         self.perform_all(now, turns);

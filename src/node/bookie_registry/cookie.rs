@@ -15,13 +15,12 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::domain::{BookieId, Priority, WallTime};
+use crate::ledger::COOKIES_PREFIX;
 use crate::ledger::repair::{DrainState, Drains};
 use crate::metadata::{Expect, Metadata, MetadataError, RestoreRecord, cluster_id};
 use crate::reached;
 use crate::runtime::{DiskError, Runtime};
 
-/// The prefix of cookie records.
-pub const COOKIES_PREFIX: &str = "/cookies/";
 /// The name of the file with the id of the bookie's cluster.
 const CLUSTER_FILE: &str = "cluster-id";
 /// The pause between two attempts to reach metadata.

@@ -11,7 +11,7 @@ mod registration;
 #[cfg(test)]
 mod tests;
 
-pub use cookie::{COOKIES_PREFIX, CookieError, CookieRecord, check_cookie};
+pub use cookie::{CookieError, CookieRecord, check_cookie};
 pub use ledger_directory::MetadataLedgers;
 pub use local_bookie::LocalBookie;
 pub use pool::RegisteredBookies;

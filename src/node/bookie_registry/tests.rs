@@ -118,14 +118,18 @@ async fn the_pool_follows_registrations() {
     // cancelled.
     let drains = Drains::new(Arc::clone(&world.metadata));
     writable.store(true, Ordering::SeqCst);
-    pool.wait_for(1).await;
+    while pool.writable().is_empty() {
+        world.runtime.clock.sleep(Duration::from_millis(10)).await;
+    }
     drains.begin(BookieId(0xab)).await.unwrap();
     while pool.status(BookieId(0xab)) != BookieStatus::Draining {
         world.runtime.clock.sleep(Duration::from_millis(10)).await;
     }
     assert!(pool.writable().is_empty());
     assert!(drains.cancel(BookieId(0xab)).await.unwrap());
-    pool.wait_for(1).await;
+    while pool.writable().is_empty() {
+        world.runtime.clock.sleep(Duration::from_millis(10)).await;
+    }
     assert_eq!(pool.status(BookieId(0xab)), BookieStatus::Serving);
     leave.trigger();
     registration.ended().await;

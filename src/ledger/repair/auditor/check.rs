@@ -32,7 +32,7 @@ pub(super) async fn check_ledger(
     record: &LedgerRecord,
     pacer: &mut Pacer,
 ) -> Vec<Flaw> {
-    let confirmed = environment.confirmed(record).await;
+    let (confirmed, _) = environment.confirmed(record).await;
     let mut flaws = BTreeSet::new();
     for extent in extents(record, confirmed) {
         for (position, bookie) in extent.fragment.ensemble.iter().copied().enumerate() {

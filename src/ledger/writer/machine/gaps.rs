@@ -53,6 +53,12 @@ impl WriterMachine {
         }
     }
 
+    /// Returns the gaps that were not reported yet, each with its lowest entry, when the writer is dropped.
+    pub fn abandon(&mut self) -> impl Iterator<Item = (BookieId, EntryId)> {
+        self.drop_committed();
+        self.gaps.drain(..).filter_map(|gaps| Some((gaps.bookie, gaps.unreported?)))
+    }
+
     /// Returns when the next report is due.
     pub(super) fn next_report(&self) -> Option<Instant> {
         self.gaps.iter().filter_map(|gaps| self.report_at(gaps)).min()
