@@ -212,7 +212,7 @@ fn a_broker_that_reaches_metadata_but_no_bookie_hands_over() {
         for bookie in ["bookie-0", "bookie-1"] {
             assert!(stage.world.cut(&stage.machine(&name), &stage.machine(bookie)));
         }
-        stage.pass(Duration::from_secs(5)).await;
+        stage.pass(Duration::from_secs(6)).await;
         assert!(!is_ready(&mut stage, &name).await);
         stage.pass(Duration::from_secs(12)).await;
         let began = stage.world.now();

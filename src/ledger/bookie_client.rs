@@ -16,6 +16,11 @@ use crate::domain::{
 pub trait BookieClient: Send + Sync {
     /// Sends entries; never blocks. `sink` receives the result exactly once.
     fn add(&self, batch: AddBatch, sink: Arc<dyn AddSink>);
+    /// Returns the number of messages with answers to adds so far. While it rises, the bookie is slow at
+    /// worst. Always 0 for a bookie in this process.
+    fn answers_received(&self) -> u64 {
+        0
+    }
     /// Reads consecutive entries from `request.first` on and stops before the first entry the
     /// bookie does not have. Entries are returned as stored; callers verify the digests.
     async fn read(&self, request: ReadRequest) -> Result<Vec<Entry>, ReadError>;

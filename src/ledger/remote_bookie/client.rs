@@ -1,7 +1,7 @@
 //! The client of a bookie on another node.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -53,6 +53,7 @@ pub struct RemoteBookie {
     channel: Channel,
     inbound: MailboxSender<Inbound>,
     in_flight: Arc<AtomicUsize>,
+    received: Arc<AtomicU64>,
     config: RemoteBookieConfig,
 }
 
@@ -71,8 +72,9 @@ impl RemoteBookie {
             Arc::clone(&in_flight),
             config.open_timeout,
         );
+        let received = Arc::clone(&driver.received);
         runtime.tasks.spawn("remote bookie", driver.run());
-        Self { id, channel, inbound, in_flight, config }
+        Self { id, channel, inbound, in_flight, received, config }
     }
 
     fn client(&self) -> Generated<Channel> {
@@ -157,6 +159,10 @@ impl BookieClient for RemoteBookie {
             }
         };
         sink.answered(answer);
+    }
+
+    fn answers_received(&self) -> u64 {
+        self.received.load(Ordering::Relaxed)
     }
 
     async fn read(&self, request: ReadRequest) -> Result<Vec<Entry>, ReadError> {

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use tokio::sync::mpsc;
@@ -37,6 +37,8 @@ pub(super) struct Driver {
     channel: Channel,
     inbox: Mailbox<Inbound>,
     in_flight: Arc<AtomicUsize>,
+    /// The number of messages received.
+    pub(super) received: Arc<AtomicU64>,
     open_timeout: Duration,
     pending: Pending,
     /// The client was dropped: no new batch will arrive.
@@ -53,7 +55,8 @@ impl Driver {
         open_timeout: Duration,
     ) -> Self {
         let pending = Pending::new(id);
-        Self { runtime, channel, inbox, in_flight, open_timeout, pending, closing: false }
+        let received = Arc::default();
+        Self { runtime, channel, inbox, in_flight, received, open_timeout, pending, closing: false }
     }
 
     /// Runs until the client is dropped and every batch is answered.
@@ -121,6 +124,7 @@ impl Driver {
                 biased;
                 message = answers.message() => match message {
                     Ok(Some(message)) => {
+                        self.received.fetch_add(1, Ordering::Relaxed);
                         for answer in message.answers {
                             if let Some(due) = self.pending.answered(answer) {
                                 self.answer(due);

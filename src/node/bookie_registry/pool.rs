@@ -18,11 +18,12 @@ use crate::metadata::{Followed, Follower, Metadata, WatchEvent};
 use crate::runtime::{Runtime, ShutdownSignal, Watched};
 
 /// Pause between two probes of all bookies.
-const PROBE_PAUSE: Duration = Duration::from_secs(2);
+const PROBE_PAUSE: Duration = Duration::from_millis(1500);
 /// The same while a bookie is unreachable, so that its return is noticed soon.
 const PROBE_PAUSE_FAILING: Duration = Duration::from_millis(500);
-/// Time after which a probe has failed.
-const PROBE_LIMIT: Duration = Duration::from_secs(2);
+/// Time after which a probe has failed. With the pause it is as long as a broker's session: noticing a
+/// partition sooner gains nothing, and an overloaded bookie must not be taken for a lost one.
+const PROBE_LIMIT: Duration = Duration::from_millis(3500);
 
 /// The list of bookies, kept up to date by a watch. While metadata is unreachable the last known
 /// list stays valid.
@@ -79,11 +80,13 @@ impl RegisteredBookies {
     /// Returns the address of the bookie if it did not answer.
     async fn probe_one(&self, bookie: BookieId) -> Option<String> {
         let client = self.bookie(bookie);
+        let answers = client.answers_received();
         // Any answer will do, so the ledger need not exist.
         let asking = client.last_add_confirmed(LedgerId(0), CreatorToken(0), false);
         let error = match self.runtime.clock.timeout(PROBE_LIMIT, asking).await {
             Ok(Err(ReadError::Unreachable(reason))) => Some(reason),
             Ok(_) => None,
+            Err(_) if client.answers_received() > answers => None,
             Err(elapsed) => Some(elapsed.to_string()),
         };
         self.known.update(|known| {
