@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use seawall::ledger::repair::{DrainState, Drains, RepairMarker};
 use seawall::simulator::plan::Topology;
+use seawall::simulator::workloads::WorkloadClient;
 
 use crate::support::bookies::{id_of, metadata, on_bookies, repaired_without};
-use crate::support::scenario_with;
+use crate::support::{TOPIC, scenario_with};
 
 #[test]
 fn a_wiped_disk_comes_back_as_another_and_is_filled_again() {
@@ -156,6 +157,35 @@ fn a_step_of_the_wall_clock_makes_no_bookie_lost() {
             }
             stage.wait_until_served().await;
             stage.all_there(&acknowledged).await;
+        },
+    );
+}
+
+/// Seed 1798305318: the concurrent adds of a copy overflowed the journal queue of every spare bookie, and
+/// each refusal counted against the bookie.
+#[test]
+fn a_copy_adapts_to_a_small_journal_queue() {
+    scenario_with(
+        Topology::Swarm,
+        |plan| {
+            on_bookies(plan, 3);
+            (plan.is_tight, plan.ledger_entries_max, plan.journal_directories) = (true, 400, 1);
+        },
+        |mut stage| async move {
+            stage.keep_everything().await;
+            let context = stage.context();
+            let publishing = async move {
+                let client = WorkloadClient::connect(&context).await.unwrap();
+                let producer = client.producer(TOPIC, 1).await.unwrap();
+                for _ in 0..401 {
+                    producer.send(vec![0; 6000]).await.unwrap().outcome().await.unwrap();
+                }
+            };
+            stage.client(publishing).await;
+            let (before, machine) = (id_of(&stage, "bookie-1"), stage.machine("bookie-1"));
+            assert!(machine.crash() && machine.wipe_disk());
+            let compared = repaired_without(&mut stage, Some(before)).await;
+            assert!(compared >= 3 * 400, "only {compared} copies");
         },
     );
 }

@@ -74,7 +74,8 @@ pub(super) struct Attempt<'a> {
     pub(super) lock: &'a mut LedgerLock,
     pub(super) done: BTreeSet<Place>,
     pub(super) failed: BTreeMap<Place, String>,
-    pub(super) refused: BTreeSet<BookieId>,
+    /// The targets that have refused copies, with their reasons.
+    pub(super) refused: BTreeMap<BookieId, String>,
     /// A target that has all entries, but whose compare-and-set met a conflict.
     pub(super) pending: Option<(Place, BookieId)>,
 }
@@ -265,15 +266,19 @@ impl Attempt<'_> {
                 task.position,
             ) {
                 Some(target) => (target, false),
-                None => return Ok(Step::Failed("no spare bookie takes the copies".to_owned())),
+                None => {
+                    let refusal = self.refused.values().next().map(|why| format!(": {why}"));
+                    let refusal = refusal.unwrap_or_default();
+                    return Ok(Step::Failed(format!("no spare bookie takes the copies{refusal}")));
+                }
             },
         };
         match self.copy(task, target, probes, &found.record).await {
             Ok(()) => self.swap(task, place, target, found).await,
-            Err(CopyFailure::Target { is_firm, .. }) => {
+            Err(failure @ CopyFailure::Target { is_firm, .. }) => {
                 reached!("repair: another target is chosen");
                 if is_firm || self.refused.len() < SETBACKS_MAX as usize {
-                    self.refused.insert(target);
+                    self.refused.insert(target, failure.to_string());
                 }
                 Ok(Step::Again)
             }
@@ -285,7 +290,7 @@ impl Attempt<'_> {
     /// Returns the bookies that may receive copies and have not refused them in this attempt.
     fn takers(&self) -> Vec<BookieId> {
         let mut takers = self.environment.takers(self.drains);
-        takers.retain(|bookie| !self.refused.contains(bookie));
+        takers.retain(|bookie| !self.refused.contains_key(bookie));
         takers
     }
 

@@ -189,7 +189,7 @@ impl<'a> Replicator<'a> {
             lock,
             done: BTreeSet::new(),
             failed: BTreeMap::new(),
-            refused: BTreeSet::new(),
+            refused: BTreeMap::new(),
             pending: None,
         };
         attempt.run().await

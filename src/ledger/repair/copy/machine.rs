@@ -138,6 +138,8 @@ pub struct CopyMachine {
     segments: BTreeMap<u64, Segment>,
     count: CopyCount,
     detail: String,
+    /// True once the target was overloaded. It gets one add at a time from then on.
+    is_throttled: bool,
     has_ended: bool,
     effects: Vec<CopyEffect>,
 }
@@ -163,6 +165,7 @@ impl CopyMachine {
             segments: BTreeMap::new(),
             count: CopyCount::default(),
             detail: String::new(),
+            is_throttled: false,
             has_ended: false,
             effects: Vec::new(),
             order,
@@ -229,6 +232,7 @@ impl CopyMachine {
                 }
             }
             Err(AddError::Deleted) => self.fail(CopyFailure::Deleted),
+            Err(AddError::Overloaded) => self.slow_down(number, now),
             Err(error) => {
                 let is_firm = matches!(
                     error,
@@ -275,6 +279,7 @@ impl CopyMachine {
         let waiting = self.segments.values().filter_map(|segment| match segment.stage {
             Stage::Probing | Stage::Reading(_) => None,
             Stage::Adding(_) => segment.deadline,
+            Stage::ToAdd(_) if !self.may_add() => None,
             _ => Some(segment.due),
         });
         let may_begin = self.segments.len() < self.requests_max && self.next <= self.order.last;
@@ -308,7 +313,13 @@ impl CopyMachine {
         self.segments.insert(self.numbers, Segment::new(first, count, stage, now));
     }
 
+    fn may_add(&self) -> bool {
+        let is_adding = |segment: &Segment| matches!(segment.stage, Stage::Adding(_));
+        !self.is_throttled || !self.segments.values().any(is_adding)
+    }
+
     fn advance(&mut self, number: u64, now: Instant) {
+        let may_add = self.may_add();
         let Some(segment) = self.segments.get_mut(&number) else { return };
         if !segment.is_ready(now) {
             return;
@@ -321,7 +332,8 @@ impl CopyMachine {
                 self.push_read(number, target, first, count);
             }
             Stage::ToRead => self.ask_next_source(number, now),
-            Stage::ToAdd(entries) => {
+            Stage::ToAdd(entries) if may_add => {
+                segment.is_alone = self.is_throttled;
                 segment.deadline = Some(now + ADD_TIMEOUT);
                 segment.stage = Stage::Adding(entries.clone());
                 let bytes = entries.iter().map(|entry| entry.payload.len()).sum();
@@ -423,6 +435,31 @@ impl CopyMachine {
             let detail = format!("no answer within {ADD_TIMEOUT:?}");
             self.fail(CopyFailure::Target { bookie: self.order.target, detail, is_firm: true });
         }
+    }
+
+    /// Handles an add for which the target had no room. The copy's own adds may have filled its queue, and a
+    /// busy queue never has room for a large one. So adds are first sent one at a time and then halved; only
+    /// the refusal of a single entry counts as a failure.
+    fn slow_down(&mut self, number: u64, now: Instant) {
+        self.is_throttled = true;
+        let Some(segment) = self.segments.get_mut(&number) else { return };
+        if segment.is_alone && segment.count == 1 {
+            return self.add_failed(number, AddError::Overloaded.to_string(), false, now);
+        }
+        let Stage::Adding(mut entries) = std::mem::replace(&mut segment.stage, Stage::ToRead)
+        else {
+            return;
+        };
+        if !segment.is_alone {
+            segment.stage = Stage::ToAdd(entries);
+            return;
+        }
+        let rest = entries.split_off(entries.len() / 2);
+        segment.count = entries.len() as u32;
+        (segment.stage, segment.due) = (Stage::ToAdd(entries), now + PAUSE);
+        self.batch_entries = self.batch_entries.min(segment.count);
+        let first = EntryId(segment.first.0 + i64::from(segment.count));
+        self.begin(first, rest.len() as u32, Stage::ToAdd(rest), now + PAUSE);
     }
 
     fn add_failed(&mut self, number: u64, detail: String, is_firm: bool, now: Instant) {

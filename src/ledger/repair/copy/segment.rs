@@ -28,6 +28,8 @@ pub(super) struct Segment {
     pub(super) tried: u64,
     /// True if a source of this round gave no conclusive answer.
     pub(super) is_unsure: bool,
+    /// True if the last add was sent while no other add of the copy was in flight, nor could follow.
+    pub(super) is_alone: bool,
     /// Failed rounds over all sources, or failed adds.
     pub(super) failures: u32,
     /// Earliest time of the next step.
@@ -44,6 +46,7 @@ impl Segment {
             stage,
             tried: 0,
             is_unsure: false,
+            is_alone: false,
             failures: 0,
             due: now,
             deadline: None,
