@@ -4,19 +4,22 @@ use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 
-use super::bookie_registry::RegisteredBookies;
+use super::bookie_registry::{Lease, RegisteredBookies};
 use super::restart::{Parts, RestartCheck};
 use crate::bookie::Bookie;
 use crate::broker::Broker;
 use crate::broker::ownership::Unavailable;
 use crate::frontend::admin::Health;
 use crate::invariant;
+use crate::metadata::ReplicatedMetadata;
 use crate::runtime::{Mutex, MutexGuard};
 
 pub(super) struct NodeHealth {
     /// The reason the node is not ready, if it is not.
     reason: Mutex<Option<String>>,
+    member: OnceLock<ReplicatedMetadata>,
     bookie: OnceLock<Bookie>,
+    lease: OnceLock<Lease>,
     broker: OnceLock<Broker>,
     pool: OnceLock<Arc<RegisteredBookies>>,
     restart: OnceLock<RestartCheck>,
@@ -26,7 +29,9 @@ impl NodeHealth {
     pub(super) fn new() -> Self {
         Self {
             reason: Mutex::new(Some("starting".to_owned())),
+            member: OnceLock::new(),
             bookie: OnceLock::new(),
+            lease: OnceLock::new(),
             broker: OnceLock::new(),
             pool: OnceLock::new(),
             restart: OnceLock::new(),
@@ -36,6 +41,27 @@ impl NodeHealth {
     /// Includes the bookie's health in the node's from now on.
     pub(super) fn watch(&self, bookie: &Bookie) {
         invariant!(self.bookie.set(bookie.clone()).is_ok(), "a node has a second bookie");
+    }
+
+    /// Includes the member of the metadata group in the node's health.
+    pub(super) fn watch_member(&self, member: &ReplicatedMetadata) {
+        invariant!(self.member.set(member.clone()).is_ok(), "a node has a second member");
+    }
+
+    /// Includes the bookie's registration in the node's health.
+    pub(super) fn watch_registration(&self, lease: Lease) {
+        invariant!(self.lease.set(lease).is_ok(), "a node has a second registration");
+    }
+
+    /// Checks whether a node without a broker is part of the cluster. A broker's session shows that.
+    fn check_contact(&self) -> Result<(), String> {
+        if self.member.get().is_some_and(|member| member.status().leader.is_none()) {
+            return Err("the member knows no leader of the metadata group".to_owned());
+        }
+        if self.lease.get().is_some_and(|lease| !lease.is_valid()) {
+            return Err("the bookie is not registered".to_owned());
+        }
+        Ok(())
     }
 
     /// Includes the broker in the node's health.
@@ -75,7 +101,7 @@ impl Health for NodeHealth {
         if let Some(reason) = self.bookie.get().and_then(|bookie| bookie.stats().poisoned) {
             return Err(format!("the journal is poisoned: {reason}"));
         }
-        let Some(broker) = self.broker.get() else { return Ok(()) };
+        let Some(broker) = self.broker.get() else { return self.check_contact() };
         broker.check_available().map_err(|reason| reason.to_string())?;
         match broker.topics_without_storage() {
             0 => Ok(()),

@@ -79,6 +79,7 @@ pub(super) async fn start(runtime: Runtime, mut config: NodeConfig) -> Result<No
             addresses.extend(config.metadata.addresses.iter().cloned());
         }
         admin.set_group(Arc::new(OwnGroup::new(&nodes, &metadata, member, &addresses)));
+        health.watch_member(member);
         admin.add_metrics(Arc::new(MemberMetrics(member.clone())));
     }
     let restart = RestartCheck::new(nodes.clone(), bookies(), member.clone(), quorum);
@@ -159,6 +160,9 @@ async fn start_roles(
             node.stop.signal(),
         )
     });
+    if let Some(registration) = &node.registration {
+        node.health.watch_registration(registration.lease());
+    }
     let ledgers = match roles.bookie || roles.broker {
         true => {
             let bookie = node.bookie.as_ref();

@@ -16,5 +16,5 @@ pub use ledger_directory::MetadataLedgers;
 pub use local_bookie::LocalBookie;
 pub use pool::RegisteredBookies;
 pub use registration::{
-    BOOKIES_PREFIX, BookieRecord, BookieRegistration, RegisteredBookie, RegistrationConfig,
+    BOOKIES_PREFIX, BookieRecord, BookieRegistration, Lease, RegisteredBookie, RegistrationConfig,
 };

@@ -7,11 +7,11 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::domain::{BookieId, Rack, Space};
+use crate::domain::{BookieId, Instant, Rack, Space};
 use crate::ledger::repair::{DrainState, Drains};
 use crate::metadata::{Expect, Metadata, MetadataError, SessionId};
 use crate::reached;
-use crate::runtime::{Runtime, Shutdown, ShutdownSignal, Task};
+use crate::runtime::{Clock, Mutex, Runtime, Shutdown, ShutdownSignal, Task};
 
 /// The prefix of registrations.
 pub const BOOKIES_PREFIX: &str = "/bookies/";
@@ -68,12 +68,28 @@ impl Default for RegistrationConfig {
     }
 }
 
+/// The time until which a bookie is known to be registered. Cheap to clone.
+#[derive(Clone)]
+pub struct Lease {
+    clock: Clock,
+    until: Arc<Mutex<Instant>>,
+}
+
+impl Lease {
+    /// Returns whether the registration was renewed within its time to live.
+    pub fn is_valid(&self) -> bool {
+        self.clock.now() < *self.until.lock()
+    }
+}
+
 pub struct BookieRegistration {
+    lease: Lease,
     registered: Shutdown,
     task: Task<()>,
 }
 
 struct Registrar {
+    lease: Lease,
     runtime: Runtime,
     metadata: Metadata,
     bookie: BookieId,
@@ -112,7 +128,9 @@ impl BookieRegistration {
         stop: ShutdownSignal,
     ) -> Self {
         let registered = Shutdown::new();
+        let lease = Lease { clock: runtime.clock.clone(), until: Arc::default() };
         let registrar = Registrar {
+            lease: lease.clone(),
             runtime: runtime.clone(),
             drains: Drains::new(Arc::clone(&metadata)),
             metadata,
@@ -125,7 +143,11 @@ impl BookieRegistration {
             registered: registered.clone(),
         };
         let task = runtime.tasks.spawn("bookie registration", registrar.run(stop));
-        Self { registered, task }
+        Self { lease, registered, task }
+    }
+
+    pub fn lease(&self) -> Lease {
+        self.lease.clone()
     }
 
     /// Completes once the bookie has been registered for the first time.
@@ -146,7 +168,13 @@ impl Registrar {
         loop {
             let space = self.registered_bookie.space();
             let pause = match self.beat().await {
-                Ok(true) => beat,
+                Ok(true) => {
+                    if self.published.is_some() {
+                        *self.lease.until.lock() =
+                            self.runtime.clock.now() + self.config.time_to_live;
+                    }
+                    beat
+                }
                 Ok(false) => beat.min(Duration::from_millis(200)),
                 Err(MetadataError::SessionExpired) => {
                     reached!("registry: the bookie's session had expired");
