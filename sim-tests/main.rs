@@ -22,6 +22,7 @@ mod ownership;
 mod policies;
 mod recording;
 mod repair;
+mod restored_metadata;
 mod schemas;
 mod shrunk_runs;
 mod stories;

@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+
 use super::history::{HistoryClock, SharedHistory};
 use super::metadata_history::recorder;
 use super::node_secrets::{NodeCertificate, NodeSecrets, encryption};
@@ -18,8 +20,8 @@ use crate::access::AccessConfig;
 use crate::bookie::BookieConfig;
 use crate::domain::Formats;
 use crate::ledger::repair::RepairConfig;
-use crate::metadata::MemberLimits;
 use crate::metadata::consensus::{Role, Settings};
+use crate::metadata::{MemberLimits, ReplicatedConfig, RestoreError, restore};
 use crate::node::{Endpoint, MetadataConfig, Node, NodeConfig, Roles};
 use crate::runtime::sim::{Note, Recorder, SimNode, World};
 use crate::runtime::{Runtime, Shutdown};
@@ -222,6 +224,17 @@ impl ClusterNode {
         is_wiped
     }
 
+    /// Replaces the metadata of a stopped node by a backup, as an operator does.
+    pub async fn restore_metadata(&self, backup: Bytes) -> Result<(), RestoreError> {
+        let (disk, data) = (self.machine.runtime().disk, &self.config.data);
+        let file = data.join("backup");
+        disk.remove_directory(&ReplicatedConfig::alone(data).directory).await?;
+        disk.replace_file(&file, backup).await?;
+        restore(&disk, data, &file).await?;
+        self.machine.crash();
+        Ok(())
+    }
+
     pub const fn bookie_config(&self) -> &BookieConfig {
         &self.config.bookie
     }
@@ -234,11 +247,6 @@ impl ClusterNode {
     /// Requests an orderly stop, as a signal would. The supervisor then restarts the node.
     pub fn stop_in_order(&self) {
         self.slot.lock().stop.trigger();
-    }
-
-    /// Returns the node's data directory.
-    pub fn data(&self) -> &Path {
-        &self.config.data
     }
 
     /// Returns whether the node has replaced a member of the metadata group.

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 
 use super::any_ledger::AnyReader;
+use super::deleted::close_if_deleted;
 use super::error::ManagedLedgerError;
 use super::read_ahead::Following;
 use super::shared::Shared;
@@ -109,7 +110,13 @@ pub(super) async fn read(
         };
         let count = entries_max - stored.len();
         let room = bytes_max.saturating_sub(bytes).max(1);
-        let payloads = payloads(shared, first, last, count, room).await?;
+        let payloads = match payloads(shared, first, last, count, room).await {
+            Ok(payloads) => payloads,
+            Err(error) => {
+                Box::pin(close_if_deleted(shared, first.ledger)).await;
+                return Err(error);
+            }
+        };
         stored.reserve(payloads.len());
         for (entry, payload) in (first.entry.0..).zip(payloads) {
             bytes += payload.len();

@@ -112,7 +112,9 @@ impl Ledger {
             (LedgerState::InRecovery, LedgerState::Closed { last_entry, .. }) => {
                 let next = last_entry.next();
                 let set = before.fragments.last().map(|last| before.write_set(last, next));
-                let may_have = |bookie: &BookieId| !self.absent.contains(&(*bookie, next));
+                let may_have = |bookie: &BookieId| {
+                    !bookie.is_vacancy() && !self.absent.contains(&(*bookie, next))
+                };
                 if set.into_iter().flatten().filter(may_have).count() >= record.quorum.ack as usize
                 {
                     return Err(format!(

@@ -4,14 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::future::join;
 use tokio::sync::Mutex;
 
 use super::stream::StreamProbe;
 use super::subscription::SubscriptionProbe;
 use super::{Probing, ROUND_LIMIT, Round};
-use crate::metadata::{ReplicatedConfig, restore};
 use crate::runtime::Random;
 use crate::simulator::checkers::{ClusterState, Failure, HEALED, take_backup};
 use crate::simulator::clients::{Machine, Outcome, SETUP_LIMIT, Stage};
@@ -62,7 +60,7 @@ impl Run {
         let nodes = &self.clients.stage.cluster.nodes;
         nodes.iter().for_each(|node| _ = node.machine.crash());
         for node in nodes.iter().filter(|node| node.roles.metadata) {
-            restore_on(node, backup.clone()).await?;
+            node.restore_metadata(backup.clone()).await?;
         }
         self.round(probes, Round::Restored).await
     }
@@ -109,15 +107,4 @@ impl Run {
         let has_crashes = plan.faults.contains(&FaultKind::Crash);
         has_crashes && plan.sharing.is_none() && !nodes.iter().any(ClusterNode::has_joined_later)
     }
-}
-
-/// Replaces the metadata of a stopped node, as an operator does.
-async fn restore_on(node: &ClusterNode, backup: Bytes) -> Result<(), Failure> {
-    let (disk, data) = (node.machine.runtime().disk, node.data());
-    let file = data.join("backup");
-    disk.remove_directory(&ReplicatedConfig::alone(data).directory).await?;
-    disk.replace_file(&file, backup).await?;
-    restore(&disk, data, &file).await?;
-    node.machine.crash();
-    Ok(())
 }
