@@ -82,6 +82,7 @@ pub fn scripted(seed: u64, topology: Topology) -> Plan {
         garbage_interval: Duration::from_secs(5),
         journal_keep_files: 0,
         consumed_ledger_age_max: Duration::from_secs(24 * 3600),
+        check_interval: Duration::from_secs(10),
         sharing: None,
         formats: Formats::default(),
         ..Plan::draw(seed, topology)

@@ -43,7 +43,7 @@ const KEY_CONSUMERS: usize = 3;
 /// Pause before a client retries its work.
 const ATTEMPT_PAUSE: Duration = Duration::from_millis(200);
 /// Time for messages of finished publishers to leave links and queues and reach the broker.
-const SETTLE: Duration = Duration::from_secs(2);
+pub(super) const SETTLE: Duration = Duration::from_secs(2);
 
 /// The client machine to run on: producers and consumers are separate, so that faults can hit one
 /// of them.
@@ -96,6 +96,11 @@ pub struct Outcome {
 }
 
 impl Outcome {
+    /// Returns whether no promise is broken so far.
+    pub fn is_sound(&self) -> bool {
+        self.findings.iter().all(|finding| finding.violations.is_empty())
+    }
+
     /// Adds a violation found without a checker.
     pub fn fail(&mut self, promise: &'static str, checker: &'static str, detail: String) {
         let mut finding = Finding::new(checker, promise);
@@ -296,8 +301,11 @@ impl<S: Stage> Clients<S> {
     }
 
     /// Starts a client that writes until publishing stops.
-    fn start_writer<W>(&mut self, name: &'static str, write: impl FnOnce(WorkloadContext) -> W)
-    where
+    pub(super) fn start_writer<W>(
+        &mut self,
+        name: &'static str,
+        write: impl FnOnce(WorkloadContext) -> W,
+    ) where
         W: Future<Output = ()> + Send + 'static,
     {
         self.publishing.fetch_add(1, Ordering::Relaxed);
@@ -467,7 +475,7 @@ impl<S: Stage> Clients<S> {
         }
     }
 
-    async fn check_all_writable(&mut self, until: Duration) -> Result<(), String> {
+    pub(super) async fn check_all_writable(&mut self, until: Duration) -> Result<(), String> {
         for topic in self.topics.clone() {
             let attempt = |context| {
                 let name = topic.clone();
@@ -496,7 +504,7 @@ impl<S: Stage> Clients<S> {
         read.map_err(|error| error.unwrap_or_else(|| "reading the registers timed out".to_owned()))
     }
 
-    async fn read_all(&mut self, until: Duration) -> Result<(), String> {
+    pub(super) async fn read_all(&mut self, until: Duration) -> Result<(), String> {
         for topic in self.topics.clone() {
             let attempt = |context: WorkloadContext| {
                 let name = topic.clone();
@@ -522,7 +530,7 @@ impl<S: Stage> Clients<S> {
 
     /// Waits until every subscription has received the log that was read, and what was committed since
     /// the subscription began.
-    async fn await_delivery(&mut self, until: Duration) -> Result<(), String> {
+    pub(super) async fn await_delivery(&mut self, until: Duration) -> Result<(), String> {
         self.history.lock().await_committed();
         loop {
             let missing = {
@@ -538,7 +546,7 @@ impl<S: Stage> Clients<S> {
     }
 
     /// Waits until publishers have received their last answers or given up.
-    async fn await_publishers(&mut self) {
+    pub(super) async fn await_publishers(&mut self) {
         let limit = self.stage.now() + PUBLISHERS_LIMIT;
         while self.publishing.load(Ordering::Relaxed) > 0 && self.stage.now() < limit {
             self.supervise(TICK).await;

@@ -2,6 +2,7 @@
 //! or gave up, as an operator's would.
 
 use parking_lot::Mutex;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +31,7 @@ use crate::runtime::{Runtime, Shutdown};
 const MESSAGE_BYTES_MAX: usize = 64 * 1024;
 /// Free disk space below which a bookie becomes read-only.
 pub(super) const FREE_SPACE_LOW_BYTES: u64 = 1024 * 1024;
-const PULSAR_PORT: u16 = 6650;
+pub(super) const PULSAR_PORT: u16 = 6650;
 const GRPC_PORT: u16 = 9090;
 const RPC_PORT: u16 = 7000;
 /// The interval at which brokers with guests look for revoked tokens, in files and on open connections.
@@ -124,9 +125,15 @@ impl Cluster {
 
     /// Returns the addresses of the brokers' Pulsar ports as a service URL.
     pub fn broker_address(&self) -> String {
-        let brokers = self.nodes.iter().filter(|node| node.roles.broker);
+        self.broker_address_without(&BTreeSet::new())
+    }
+
+    /// Returns the same without the nodes with these indexes.
+    pub fn broker_address_without(&self, away: &BTreeSet<usize>) -> String {
+        let nodes = self.nodes.iter().enumerate();
+        let brokers = nodes.filter(|(index, node)| node.roles.broker && !away.contains(index));
         let addresses: Vec<String> =
-            brokers.map(|node| format!("{}:{PULSAR_PORT}", node.machine.host())).collect();
+            brokers.map(|(_, node)| format!("{}:{PULSAR_PORT}", node.machine.host())).collect();
         addresses.join(",")
     }
 
@@ -165,7 +172,7 @@ impl Cluster {
                 self.gave_up += 1;
                 node.gave_up_because = Some(reason);
                 self.world.recorder().owing(record, || node.machine.crash());
-                node.down_until = now + Duration::from_millis(500);
+                node.down_until = node.down_until.max(now + Duration::from_millis(500));
             }
             if !node.machine.is_running() && now >= node.down_until {
                 node.start(self.world.recorder());
@@ -364,22 +371,17 @@ fn layout(plan: &Plan) -> Vec<(String, Roles)> {
     if plan.topology == Topology::Standalone {
         return vec![("node-0".to_owned(), Roles::STANDALONE)];
     }
-    if shape.shares_nodes {
-        let roles = |number| Roles {
-            metadata: number < shape.metadata,
-            bookie: true,
-            broker: number < shape.brokers,
-        };
-        return (0..shape.bookies)
-            .map(|number| (format!("node-{number}"), roles(number)))
-            .collect();
-    }
-    let many = |count: usize, kind: &'static str, roles: Roles| {
-        (0..count).map(move |number| (format!("{kind}-{number}"), roles))
+    let name = |index: usize, roles: Roles| match roles {
+        _ if shape.shares_nodes => format!("node-{index}"),
+        Roles { metadata: true, .. } => format!("metadata-{index}"),
+        Roles { bookie: true, .. } => format!("bookie-{}", index - shape.metadata),
+        _ => format!("broker-{}", index - shape.metadata - shape.bookies),
     };
-    many(shape.metadata, "metadata", Roles::METADATA)
-        .chain(many(shape.bookies, "bookie", Roles::BOOKIE))
-        .chain(many(shape.brokers, "broker", Roles::BROKER))
+    shape
+        .roles()
+        .into_iter()
+        .enumerate()
+        .map(|(index, roles)| (name(index, roles), roles))
         .collect()
 }
 

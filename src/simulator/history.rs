@@ -460,6 +460,12 @@ impl History {
         Some(format!("{topic}/{subscription} never got {place}"))
     }
 
+    /// Forgets the logs that were read, because more is published.
+    pub fn forget_logs(&mut self) {
+        self.final_log.clear();
+        self.found_delivered.clear();
+    }
+
     /// Returns a description of a message in the final log that some subscription has not received
     /// yet, if there is one.
     pub fn undelivered(&mut self) -> Option<String> {

@@ -1,6 +1,8 @@
 //! Deterministic simulator: one seed determines one process, one world, one history and one
 //! verdict. It talks to the cluster as a client and looks inside only through handles of `node`.
 
+/// The phase in which nodes stay away.
+pub mod absence;
 mod availability_marks;
 pub mod branch;
 mod bundle_log_marks;

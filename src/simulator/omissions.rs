@@ -22,6 +22,9 @@ pub struct Omissions {
     /// Workloads that do not run.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub idle: BTreeSet<Workload>,
+    /// Leaves out the phase in which nodes stay away.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub no_absence: bool,
     /// Latest end of the fault phase, virtual milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub faults_ms: Option<u64>,

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::absence::choice::{Absence, spares_a_node};
 use super::clock_fault::ClockFault;
 use super::draw::Draw;
 pub use super::fault_kind::FaultKind;
@@ -18,6 +19,7 @@ use super::sharing::{draw_sharing, reshapes_by_load};
 use super::steps::Steps;
 use crate::broker::SharingConfig;
 use crate::domain::{FormatLevel, Formats};
+use crate::ledger::repair::RepairConfig;
 use crate::runtime::mix;
 use crate::runtime::sim::World;
 
@@ -165,6 +167,8 @@ pub struct Plan {
     /// True if the windows of writers and the queues of journals are small, and full disks have a little
     /// space left.
     pub is_tight: bool,
+    /// The fault that keeps nodes away after the recovery, if any.
+    pub absence: Option<Absence>,
     /// True if the run ends with the checks of an unused cluster.
     pub has_teardown: bool,
     /// True if the run ends with requests that are compared with exact models.
@@ -228,6 +232,7 @@ impl Plan {
     pub fn is_calm(&self) -> bool {
         let disturbs = |one: &Workload| matches!(one, Workload::Ledgers | Workload::Maintenance);
         self.faults.is_empty()
+            && self.absence.is_none()
             && self.versions.are_newest()
             && !self.is_tight
             && self.topic_pending_max > PENDING_FEW
@@ -277,6 +282,8 @@ impl Plan {
         }
         // Older formats have no transactions.
         plan.has_probes &= plan.old_level.is_none();
+        let is_mixed = matches!(spec.profile, Profile::Swarm | Profile::Storm);
+        plan.absence.take_if(|_| !is_mixed || plan.old_level.is_some());
         if spec.topology == Topology::Loaded {
             plan.safety_phase -= plan.lull;
             plan.lull = Duration::ZERO;
@@ -298,7 +305,8 @@ impl Plan {
         // One run in ten has no faults: a failure there is the easiest to explain.
         let calm = draw.chance("calm", 10);
         let is_rough = topology == Topology::Swarm && !calm;
-        let shape = Shape::draw(&draw, topology);
+        let absence = Absence::draw(&draw).filter(|_| is_rough && spec.versions.are_newest());
+        let shape = Shape::draw(&draw, topology, absence.is_some());
         let lull = Duration::from_secs(draw.pick("lull", &[0, 0, 0, 30]));
         let safety_phase = Duration::from_secs(draw.between("safety phase", 10, 25));
         let topics = draw.between("topics", 1, 2) as u32;
@@ -398,6 +406,7 @@ impl Plan {
             trims: draw.chance("trims", 50),
             topic_pending_max: draw.pick("pending", &[PENDING_FEW, 1000, 1000]),
             is_tight: is_rough && draw.chance("tight", TIGHT_PERCENT),
+            absence,
             has_teardown: topology != Topology::Loaded && draw.chance("teardown", TEARDOWN_PERCENT),
             has_probes: topology == Topology::Swarm
                 && spec.versions.are_newest()
@@ -463,6 +472,8 @@ impl Plan {
         "kafka",
         "maintenance",
         "tight",
+        "absence",
+        "away",
         "teardown",
         "probes",
         "failover",
@@ -501,6 +512,8 @@ impl Plan {
             ("kafka", self.workloads.contains(&Workload::Kafka).to_string()),
             ("maintenance", self.workloads.contains(&Workload::Maintenance).to_string()),
             ("tight", self.is_tight.to_string()),
+            ("absence", self.absence.is_some().to_string()),
+            ("away", self.absence.map_or("none", Absence::as_str).to_owned()),
             ("teardown", self.has_teardown.to_string()),
             ("probes", self.has_probes.to_string()),
             ("failover", self.fails_over.to_string()),
@@ -532,11 +545,16 @@ impl Plan {
         }
         let shape = self.shape;
         self.faults.retain(|kind| kind.fits(shape));
+        self.absence.take_if(|_| omit.no_absence || !spares_a_node(shape));
         self.strikes.clone_from(&omit.strikes);
         self.faults.retain(|kind| !omit.without.contains(kind));
         self.workloads.retain(|workload| !omit.idle.contains(workload));
         if !self.workloads.contains(&Workload::Registers) {
             self.register_clients = 0;
+        }
+        // Otherwise the auditor's check hides a missing copy that nobody reported. Bit rot needs it.
+        if self.absence.is_some() && !self.faults.contains(&FaultKind::BitRot) {
+            self.check_interval = RepairConfig::default().check_interval;
         }
         self.timing = omit.timing.unwrap_or_default();
         if let Some(patience_ms) = omit.patience_ms {

@@ -161,6 +161,8 @@ mod tests {
                         Plan {
                             faults: swarm.faults.clone(),
                             fault_interval: swarm.fault_interval,
+                            absence: swarm.absence,
+                            check_interval: swarm.check_interval,
                             ..plan
                         }
                     )

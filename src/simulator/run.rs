@@ -1,6 +1,7 @@
 //! One simulated run: a fault phase with active clients, the heal, the recovery phase, and the
 //! checks.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,6 +37,8 @@ const OPERATOR_LIMIT: Duration = Duration::from_secs(120);
 pub(super) struct SimStage {
     pub(super) world: World,
     pub(super) cluster: Cluster,
+    /// The nodes that stay away, by index. New clients do not know them.
+    pub(super) away: BTreeSet<usize>,
     producer_machine: SimNode,
     consumer_machine: SimNode,
     history: SharedHistory,
@@ -112,7 +115,7 @@ impl Stage for SimStage {
     }
 
     fn brokers(&self) -> String {
-        self.cluster.broker_address()
+        self.cluster.broker_address_without(&self.away)
     }
 
     fn metadata_nodes(&self) -> Vec<String> {
@@ -150,6 +153,7 @@ pub(super) async fn run(world: World, plan: Arc<Plan>, history: SharedHistory) -
     let operator = Operator::take_over(&world, &plan, &mut cluster);
     let stage = SimStage {
         cluster,
+        away: BTreeSet::new(),
         producer_machine: world.create_node("client-0", "client-0"),
         consumer_machine: world.create_node("client-1", "client-1"),
         history: history.clone(),
@@ -193,12 +197,14 @@ pub(super) async fn run(world: World, plan: Arc<Plan>, history: SharedHistory) -
     } else {
         run.phase("repair");
         run.await_replication(&mut outcome).await;
+        if let Some(absence) = run.clients.plan.absence.filter(|_| outcome.is_sound()) {
+            run.keep_nodes_away(absence, &mut outcome).await;
+        }
     }
     run.phase("checks");
     run.check(&mut outcome).await;
     outcome.gave_up = run.clients.stage.cluster.gave_up;
-    let is_sound = outcome.findings.iter().all(|finding| finding.violations.is_empty());
-    if run.clients.plan.has_probes && is_sound {
+    if run.clients.plan.has_probes && outcome.is_sound() {
         run.phase("probes");
         run.probe(&mut outcome).await;
     }
@@ -241,7 +247,7 @@ impl Run {
     }
 
     /// Records the beginning of a phase.
-    fn phase(&self, name: &str) {
+    pub(super) fn phase(&self, name: &str) {
         self.clients.stage.world.recorder().note(|| Note::from(RecordedEvent::Phase).text(name));
     }
 
@@ -398,8 +404,7 @@ impl Run {
             return;
         }
         let began = self.clients.stage.now();
-        let read = |stage: &SimStage| stage.cluster_state().map(|state| ready(Ok(state)));
-        let finding = self.clients.check_state(&REPLICATION, read).await;
+        let finding = self.check_copies(&REPLICATION).await;
         if finding.violations.is_empty() {
             // Repair runs in parallel with the recovery that clients observe, so that time counts
             // for both.
@@ -407,6 +412,12 @@ impl Run {
             outcome.replicated_after = Some(before + (self.clients.stage.now() - began));
         }
         outcome.findings.push(finding);
+    }
+
+    /// Applies a checker that reads metadata and bookies.
+    pub(super) async fn check_copies(&mut self, checker: &'static StateChecker) -> Finding {
+        let read = |stage: &SimStage| stage.cluster_state().map(|state| ready(Ok(state)));
+        self.clients.check_state(checker, read).await
     }
 
     async fn check_replicas(&mut self) -> Finding {

@@ -1,9 +1,12 @@
 //! Number of nodes per role, and replication of ledgers.
 
+use std::iter::repeat_n;
+
 use serde::{Deserialize, Serialize};
 
 use super::draw::Draw;
 use crate::ledger::Quorum;
+use crate::node::Roles;
 
 /// Kind of cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
@@ -58,6 +61,12 @@ const QUORUMS: [Quorum; 5] = [
     Quorum { ensemble: 1, write: 1, ack: 1 },
 ];
 
+/// Share of the swarms with an absence that have three nodes with all roles.
+const THREE_NODES_PERCENT: u64 = 40;
+/// The quorums of these runs: mostly the default.
+const THREE_NODES_QUORUMS: [Quorum; 3] =
+    [QUORUMS[0], QUORUMS[0], Quorum { ensemble: 2, write: 2, ack: 2 }];
+
 impl Shape {
     /// One node with all roles.
     const ALONE: Self =
@@ -71,12 +80,17 @@ impl Shape {
     const LOADED: Self =
         Self { metadata: 3, bookies: 5, brokers: 2, shares_nodes: false, quorum: QUORUMS[1] };
 
-    /// Returns the shape that a seed has on a topology.
-    pub(super) fn draw(draw: &Draw, topology: Topology) -> Self {
+    /// Returns the shape that a seed has on a topology. Runs with an absence favour the usual production
+    /// cluster, which has no node to spare.
+    pub(super) fn draw(draw: &Draw, topology: Topology, has_absence: bool) -> Self {
         match topology {
             Topology::Standalone => Self::ALONE,
             Topology::Cluster => Self::PLAIN,
             Topology::Loaded => Self::LOADED,
+            Topology::Swarm if has_absence && draw.chance("three nodes", THREE_NODES_PERCENT) => {
+                let quorum = draw.pick("quorum", &THREE_NODES_QUORUMS);
+                Self { metadata: 3, bookies: 3, brokers: 3, shares_nodes: true, quorum }
+            }
             Topology::Swarm => {
                 let quorum = draw.pick("quorum", &QUORUMS);
                 let least = quorum.ensemble.max(3) as u64;
@@ -96,6 +110,21 @@ impl Shape {
             (bookies, true) => bookies,
             (bookies, false) => self.metadata + bookies + self.brokers,
         }
+    }
+
+    /// Returns the roles of the nodes of a cluster; those with the metadata role come first.
+    pub fn roles(&self) -> Vec<Roles> {
+        if self.shares_nodes {
+            let roles = |number| Roles {
+                metadata: number < self.metadata,
+                bookie: true,
+                broker: number < self.brokers,
+            };
+            return (0..self.bookies).map(roles).collect();
+        }
+        let metadata = repeat_n(Roles::METADATA, self.metadata);
+        let bookies = repeat_n(Roles::BOOKIE, self.bookies);
+        metadata.chain(bookies).chain(repeat_n(Roles::BROKER, self.brokers)).collect()
     }
 
     /// Returns whether the promises allow the loss of one copy.

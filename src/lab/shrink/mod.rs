@@ -227,6 +227,9 @@ impl Shrinking {
 
     /// Removes everything except single messages and calls.
     fn coarse_pass(&mut self) {
+        if Plan::of(&self.spec).absence.is_some() {
+            self.first(&[true], |omit, to| omit.no_absence = *to);
+        }
         self.remove_workloads();
         self.reduce_windows();
         self.remove_nodes_and_clients();

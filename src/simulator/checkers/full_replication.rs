@@ -1,6 +1,6 @@
 //! P1 after repair: every confirmed entry of every ledger is on all bookies of its write set, byte
-//! for byte the same. Reads each bookie directly. Skips the last fragment of an open ledger, which
-//! its writer still replicates.
+//! for byte the same. Reads each bookie directly. An open ledger counts up to the highest last add
+//! confirmed that a bookie knows.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +36,7 @@ async fn check_ledger(record: &LedgerRecord, bookies: &[Holder]) -> Result<u64, 
             (LedgerState::Closed { last_entry, .. }, Some(next)) => last_entry.min(next),
             (LedgerState::Closed { last_entry, .. }, None) => last_entry,
             (_, Some(next)) => next,
-            (_, None) => continue,
+            (_, None) => confirmed(record, &fragment.ensemble, bookies).await?,
         };
         let mut originals: BTreeMap<EntryId, Entry> = BTreeMap::new();
         for holder in fragment.ensemble.iter().copied() {
@@ -62,6 +62,25 @@ async fn check_ledger(record: &LedgerRecord, bookies: &[Holder]) -> Result<u64, 
         }
     }
     Ok(compared)
+}
+
+/// Returns the highest last add confirmed of an open ledger. Its next entries need all of its bookies, too.
+async fn confirmed(
+    record: &LedgerRecord,
+    ensemble: &[BookieId],
+    bookies: &[Holder],
+) -> Result<EntryId, String> {
+    let (mut confirmed, ledger) = (EntryId::NONE, record.ledger);
+    for holder in ensemble {
+        let place = format!("open ledger {ledger} ({})", record.purpose);
+        let Some(bookie) = client_of(bookies, *holder) else {
+            return Err(format!("{place} names bookie {holder}, which does not exist"));
+        };
+        let end = bookie.last_add_confirmed(ledger, record.creator, false).await;
+        let end = end.map_err(|error| format!("{place} has no end on bookie {holder}: {error}"))?;
+        confirmed = confirmed.max(end.last_add_confirmed);
+    }
+    Ok(confirmed)
 }
 
 /// Reads at least one entry, starting at `first`.

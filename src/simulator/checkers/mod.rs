@@ -267,6 +267,10 @@ pub const REPLICATION: StateChecker = StateChecker {
     },
 };
 
+/// The same after an absence.
+pub const REPLICATION_AFTER_RETURN: StateChecker =
+    StateChecker { since: "the last return", limit: Duration::from_secs(120), ..REPLICATION };
+
 /// Copies of an entry agree, and there are enough of them.
 pub const REPLICAS_AGREE: StateChecker = StateChecker {
     name: "replicas_agree",

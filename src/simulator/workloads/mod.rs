@@ -7,12 +7,13 @@ mod drain;
 mod features;
 mod guests;
 mod join;
-mod kafka;
+pub(super) mod kafka;
 mod ledgers;
 mod maintenance;
 mod publish;
 mod quiet_topics;
 mod registers;
+mod requests;
 mod rewind;
 mod session;
 mod streams;
@@ -31,12 +32,14 @@ pub use join::{JOINERS, join};
 pub use kafka::{KAFKA_CLIENTS, KafkaClient, KafkaStep};
 pub use ledgers::use_ledgers;
 pub use maintenance::maintain;
-pub use publish::{check_writable, publish};
+pub use publish::{check_writable, publish, publish_one};
 pub use quiet_topics::{read_quiet_topic, visit_quiet_topic};
 pub use registers::{read_registers, use_registers, watch_registers};
+pub(super) use requests::{administer, ask, call_admin, connect, receive};
 pub use rewind::rewind;
 pub use session::{
-    Received, SendOutcome, SessionError, WorkloadClient, WorkloadConsumer, property,
+    Received, SendOutcome, SessionError, WorkloadClient, WorkloadConsumer, WorkloadProducer,
+    property,
 };
 pub use streams::{read_stream, write_stream};
 pub use tables::{TABLE, read_table, write_table};

@@ -150,22 +150,24 @@ async fn settle(
 
 /// Publishes one message. Returns whether its receipt arrived.
 pub async fn check_writable(context: &WorkloadContext, topic: &str) -> bool {
-    let attempt: Result<bool, SessionError> = async {
-        let client = WorkloadClient::connect(context).await?;
-        let producer = client.producer(topic, 1).await?;
-        let number = {
-            let mut history = context.history.lock();
-            let identity = history.new_producer();
-            let number = history.sent(topic, identity, context.stamp());
-            history.sent_to(number, producer.broker());
-            number
-        };
-        let receipt = producer.send(encode_body(number, 32)).await?;
-        settle(context, number, receipt).await?;
-        let history = context.history.lock();
-        let fate = history.publishes.get(&number).map(|record| record.fate);
-        Ok(matches!(fate, Some(PublishFate::Committed(_))))
+    publish_one(context, topic).await.is_ok()
+}
+
+/// Publishes one message with a new client, and waits for its receipt.
+pub async fn publish_one(context: &WorkloadContext, topic: &str) -> Result<(), SessionError> {
+    let client = WorkloadClient::connect(context).await?;
+    let producer = client.producer(topic, 1).await?;
+    let number = {
+        let mut history = context.history.lock();
+        let identity = history.new_producer();
+        let number = history.sent(topic, identity, context.stamp());
+        history.sent_to(number, producer.broker());
+        number
+    };
+    let receipt = producer.send(encode_body(number, 32)).await?;
+    settle(context, number, receipt).await?;
+    match context.history.lock().publishes.get(&number).map(|record| record.fate) {
+        Some(PublishFate::Committed(_)) => Ok(()),
+        _ => Err(SessionError::new("the message was rejected")),
     }
-    .await;
-    attempt.unwrap_or(false)
 }

@@ -1,6 +1,7 @@
 //! A client connection of a workload: Seawall's Pulsar client with short time-outs. It gives up
 //! instead of reconnecting, so each session has a single history.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use super::WorkloadContext;
@@ -52,6 +53,11 @@ pub struct SessionError {
 impl SessionError {
     pub fn new(reason: impl Into<String>) -> Self {
         Self { reason: reason.into(), is_violation: false }
+    }
+
+    /// Returns the error for an answer that no fault excuses.
+    pub fn violation(reason: impl Display) -> Self {
+        Self { reason: reason.to_string(), is_violation: true }
     }
 }
 
@@ -162,6 +168,10 @@ impl WorkloadClient {
         let brokers = brokers.join(",");
         let client = PulsarClient::connect(&context.runtime, &brokers, options).await?;
         Ok(Self { client, receiver_queue: context.plan.receiver_queue })
+    }
+
+    pub const fn pulsar(&self) -> &PulsarClient {
+        &self.client
     }
 
     /// Returns the client itself, for workloads that choose their own options.

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 
-use super::requests::{ask, connect, receive, refused};
 use super::topic_client::{DURABLE, QUIET, TopicClient, number_of};
 use crate::broker::SubscriptionType;
 use crate::client::{Consumer, MessageId, RawConnection};
 use crate::pulsar_protocol::{Command, encode_entry, encode_payload_command, proto};
 use crate::runtime::Random;
 use crate::simulator::feature_history::CHUNKS;
+use crate::simulator::workloads::requests::{ask, connect, receive, refused};
 use crate::simulator::workloads::session::{SessionError, consumer_options};
 
 const CHUNK_BYTES: usize = 10;

@@ -7,7 +7,6 @@ mod delays;
 mod expiry;
 mod key_ranges;
 mod poison;
-mod requests;
 mod schemas;
 mod seeks;
 mod termination;

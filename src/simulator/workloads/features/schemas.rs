@@ -6,11 +6,11 @@ use bytes::Bytes;
 use futures_util::future::join;
 use serde_json::json;
 
-use super::requests::{ask, connect_to_any, refused};
 use super::topic_client::TopicClient;
 use crate::client::RawConnection;
 use crate::pulsar_protocol::{Command, proto};
 use crate::runtime::Random;
+use crate::simulator::workloads::requests::{ask, connect_to_any, refused};
 use crate::simulator::workloads::session::SessionError;
 
 /// Different schemas. They are few, so that some are added again.

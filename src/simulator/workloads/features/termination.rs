@@ -6,13 +6,13 @@ use futures_util::future::join;
 use http::Method;
 use serde_json::Value;
 
-use super::requests::administer;
 use super::topic_client::{QUIET, TopicClient, next_message, number_of, stored};
 use crate::broker::SubscriptionType;
 use crate::client::Consumer;
 use crate::domain::{EntryId, LedgerId, Position};
 use crate::runtime::Random;
 use crate::simulator::feature_history::Purpose;
+use crate::simulator::workloads::requests::administer;
 use crate::simulator::workloads::session::SessionError;
 
 /// The share of rounds that terminate the topic.
@@ -34,9 +34,15 @@ pub(super) async fn run(client: &TopicClient, random: &Random) -> Result<(), Ses
         }
         consume(client, &mut consumer).await?;
         if was_terminated && random.chance(UNLOADS) {
-            return administer(client, Method::PUT, &client.feature.topic(), "/unload")
-                .await
-                .map(drop);
+            return administer(
+                &client.context,
+                &client.pulsar,
+                Method::PUT,
+                &client.feature.topic(),
+                "/unload",
+            )
+            .await
+            .map(drop);
         }
     }
 }
@@ -56,7 +62,14 @@ async fn try_publish(client: &TopicClient, count: usize) {
 /// Terminates the topic and records the last position that the broker names.
 async fn terminate(client: &TopicClient) -> Result<(), SessionError> {
     client.record(|history| history.termination.is_requested = true);
-    let body = administer(client, Method::POST, &client.feature.topic(), "/terminate").await?;
+    let body = administer(
+        &client.context,
+        &client.pulsar,
+        Method::POST,
+        &client.feature.topic(),
+        "/terminate",
+    )
+    .await?;
     let id: Value = serde_json::from_slice(&body).unwrap_or_default();
     // An empty topic has the entry -1.
     let end = id["ledgerId"].as_u64().zip(id["entryId"].as_i64().filter(|entry| *entry >= 0));

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use http::Method;
 
-use super::requests::{administer, ask, connect_to_any, receive, refused};
 use super::topic_client::TopicClient;
 use crate::client::ClientError;
 use crate::pulsar_protocol::{Command, proto};
 use crate::runtime::Random;
 use crate::simulator::feature_history::Feature;
 use crate::simulator::workloads::WorkloadContext;
+use crate::simulator::workloads::requests::{administer, ask, connect_to_any, receive, refused};
 use crate::simulator::workloads::session::SessionError;
 
 const NAMESPACE: &str = "public/default";
@@ -31,7 +31,14 @@ pub(super) async fn change(client: &TopicClient, random: &Random) -> Result<(), 
         client.pause(random, 8000).await;
         let topic = format!("{}-{}", client.feature.topic(), random.below(TOPICS));
         let exists = existing(client).await?.contains(&topic);
-        administer(client, if exists { Method::DELETE } else { Method::PUT }, &topic, "").await?;
+        administer(
+            &client.context,
+            &client.pulsar,
+            if exists { Method::DELETE } else { Method::PUT },
+            &topic,
+            "",
+        )
+        .await?;
     }
 }
 

@@ -29,12 +29,10 @@ fn failed(reason: impl Display) -> SessionError {
 
 /// Returns the error for a response that no fault excuses.
 pub(super) fn violation(reason: impl Display) -> SessionError {
-    let mut error = failed(reason);
-    error.is_violation = true;
-    error
+    SessionError::violation(reason)
 }
 
-pub(super) fn ok(code: ErrorCode) -> Result<(), SessionError> {
+pub fn ok(code: ErrorCode) -> Result<(), SessionError> {
     let error = format_args!("Kafka's error {}", code.0);
     match code {
         ErrorCode::NONE => Ok(()),
@@ -50,7 +48,7 @@ pub(super) fn ok(code: ErrorCode) -> Result<(), SessionError> {
 }
 
 /// Returns the result for the one thing that a request named.
-pub(super) fn only<T>(mut results: Vec<T>) -> Result<T, SessionError> {
+pub fn only<T>(mut results: Vec<T>) -> Result<T, SessionError> {
     let last = results.pop().filter(|_| results.is_empty());
     last.ok_or_else(|| violation("a response does not have exactly one result"))
 }
@@ -61,11 +59,11 @@ pub(super) async fn pause(context: &WorkloadContext, millis_max: u64) {
     context.runtime.clock.sleep(time + context.plan.lull_left(context.clock.now())).await;
 }
 
-pub(super) struct Link<'a> {
-    pub(super) context: &'a WorkloadContext,
+pub struct Link<'a> {
+    pub context: &'a WorkloadContext,
     pub(super) host: String,
     /// The epoch of the partition for whose leader the link was opened.
-    pub(super) leader_epoch: i32,
+    pub leader_epoch: i32,
     stream: ByteStream,
     buffer: BytesMut,
     sent: i32,
@@ -73,7 +71,7 @@ pub(super) struct Link<'a> {
 }
 
 impl<'a> Link<'a> {
-    async fn open(context: &'a WorkloadContext, host: &str) -> Result<Self, SessionError> {
+    pub async fn open(context: &'a WorkloadContext, host: &str) -> Result<Self, SessionError> {
         let (runtime, address) = (&context.runtime, format!("{host}:{PORT}"));
         let connected = runtime.clock.timeout(CONNECT_LIMIT, runtime.network.connect(&address));
         let stream = connected.await.map_err(failed)?.map_err(failed)?;
@@ -81,7 +79,7 @@ impl<'a> Link<'a> {
         Ok(Self { context, host, leader_epoch: -1, stream, buffer, sent: 0, answered: 0 })
     }
 
-    pub(super) async fn to_any(context: &'a WorkloadContext) -> Result<Self, SessionError> {
+    pub async fn to_any(context: &'a WorkloadContext) -> Result<Self, SessionError> {
         let hosts: Vec<_> =
             context.broker.split(',').filter_map(|one| one.split(':').next()).collect();
         Self::open(context, hosts[context.runtime.random.below(hosts.len() as u64) as usize]).await
@@ -95,7 +93,15 @@ impl<'a> Link<'a> {
         context: &'a WorkloadContext,
         partition: i32,
     ) -> Result<Self, SessionError> {
-        let name = Some(TOPIC.to_owned());
+        Self::to_leader_of(context, TOPIC, partition).await
+    }
+
+    pub async fn to_leader_of(
+        context: &'a WorkloadContext,
+        topic: &str,
+        partition: i32,
+    ) -> Result<Self, SessionError> {
+        let name = Some(topic.to_owned());
         let topics = Some(vec![metadata::MetadataRequestTopic { name, ..Default::default() }]);
         let request =
             metadata::Request { topics, allow_auto_topic_creation: false, ..Default::default() };
@@ -111,7 +117,7 @@ impl<'a> Link<'a> {
         Ok(Self { leader_epoch: found.leader_epoch, ..link.moved_to(&leader.host).await? })
     }
 
-    pub(super) async fn to_coordinator(
+    pub async fn to_coordinator(
         context: &'a WorkloadContext,
         key_type: i8,
         key: &str,
@@ -142,7 +148,7 @@ impl<'a> Link<'a> {
         Ok(link)
     }
 
-    pub(super) async fn call<A: Api>(
+    pub async fn call<A: Api>(
         &mut self,
         version: i16,
         request: &A,
@@ -175,6 +181,11 @@ impl<'a> Link<'a> {
         } else {
             Err(violation("responses are out of order"))
         }
+    }
+
+    /// Completes when the broker has closed the connection, on which no response is due.
+    pub async fn closed(mut self) {
+        while self.stream.read_buf(&mut self.buffer).await.is_ok_and(|count| count > 0) {}
     }
 
     async fn write(&mut self, frame: Bytes) -> Result<(), SessionError> {

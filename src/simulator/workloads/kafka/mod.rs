@@ -3,7 +3,7 @@
 
 mod classic;
 mod copier;
-mod link;
+pub mod link;
 mod offsets;
 mod producer;
 mod reader;

@@ -5,20 +5,19 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{Method, Request, header};
 
-use super::topic_client::TopicClient;
-use crate::client::{ClientError, RawConnection};
+use super::WorkloadContext;
+use super::session::SessionError;
+use crate::client::{ClientError, PulsarClient, RawConnection};
 use crate::connection::exchange;
 use crate::pulsar_protocol::{Command, proto};
 use crate::simulator::plan::HTTP_PORT;
-use crate::simulator::workloads::WorkloadContext;
-use crate::simulator::workloads::session::SessionError;
 
 /// Time after which a client stops waiting for an answer.
 const REQUEST_LIMIT: Duration = Duration::from_secs(6);
 const BODY_BYTES_MAX: usize = 64 * 1024;
 
 /// Connects to the broker at `host:port`.
-pub(super) async fn connect(
+pub async fn connect(
     context: &WorkloadContext,
     broker: &str,
 ) -> Result<RawConnection, ClientError> {
@@ -35,7 +34,7 @@ pub(super) async fn connect_to_any(
 }
 
 /// Returns the next command, and answers pings on the way.
-pub(super) async fn receive(connection: &mut RawConnection) -> Result<Command, ClientError> {
+pub async fn receive(connection: &mut RawConnection) -> Result<Command, ClientError> {
     loop {
         match connection.next_command().await? {
             Command::Ping(_) => {
@@ -47,10 +46,7 @@ pub(super) async fn receive(connection: &mut RawConnection) -> Result<Command, C
 }
 
 /// Sends a command and returns the next one that arrives.
-pub(super) async fn ask(
-    connection: &mut RawConnection,
-    command: Command,
-) -> Result<Command, ClientError> {
+pub async fn ask(connection: &mut RawConnection, command: Command) -> Result<Command, ClientError> {
     connection.send_command(&command).await?;
     receive(connection).await
 }
@@ -62,21 +58,34 @@ pub(super) fn refused(answer: &Command) -> SessionError {
 
 /// Calls the admin interface of a topic's owner; `rest` follows the topic's path. Returns the body of a
 /// success. After an error the outcome is unknown.
-pub(super) async fn administer(
-    client: &TopicClient,
+pub async fn administer(
+    context: &WorkloadContext,
+    pulsar: &PulsarClient,
     method: Method,
     topic: &str,
     rest: &str,
 ) -> Result<Bytes, SessionError> {
-    let owner = client.pulsar.lookup(topic).await?;
-    let address = format!("{}:{HTTP_PORT}", owner.split(':').next().unwrap_or_default());
+    let owner = pulsar.lookup(topic).await?;
+    let host = owner.split(':').next().unwrap_or_default();
     let path = format!("/admin/v2/{}{rest}", topic.replace("://", "/"));
+    call_admin(context, host, method, &path, REQUEST_LIMIT).await
+}
+
+/// Sends a request without a body to the HTTP port of a node. Returns the body of a success.
+pub async fn call_admin(
+    context: &WorkloadContext,
+    host: &str,
+    method: Method,
+    path: &str,
+    limit: Duration,
+) -> Result<Bytes, SessionError> {
+    let address = format!("{host}:{HTTP_PORT}");
     let failed = |reason: String| SessionError::new(format!("{method} {path}: {reason}"));
-    let request = Request::builder().method(&method).uri(&path).header(header::HOST, &address);
+    let request = Request::builder().method(&method).uri(path).header(header::HOST, &address);
     let request = request.body(Bytes::new()).map_err(|error| failed(error.to_string()))?;
-    let runtime = &client.context.runtime;
+    let runtime = &context.runtime;
     let asking = exchange(&runtime.network, &address, request, BODY_BYTES_MAX);
-    match runtime.clock.timeout(REQUEST_LIMIT, asking).await {
+    match runtime.clock.timeout(limit, asking).await {
         Ok(Ok(response)) if response.status().is_success() => Ok(response.into_body()),
         Ok(Ok(response)) => Err(failed(format!("{} {:?}", response.status(), response.body()))),
         Ok(Err(reason)) => Err(failed(reason)),
