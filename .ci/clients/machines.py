@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Machines for the commands of docs/operating/guides.md: folders and loopback addresses on this one.
 
-Called under the names of the programs that the commands use (ssh, scp, curl, seawall), which are links to this file. MACHINES is the
+The first argument is the program that it stands for: ssh, scp, curl or seawall. MACHINES is the
 folder of all machines, MACHINES_NETWORK the first three bytes of their addresses.
 """
 
@@ -30,6 +30,11 @@ def with_addresses(text):
     return re.sub(rf"(?<![\w.-])([{NAMES}])(?=:\d{{4}}\b)", lambda found: address(found[1]), text)
 
 
+def without_login():
+    """Returns the environment without the operator's credentials, which other machines do not have."""
+    return {name: value for name, value in os.environ.items() if name not in ("SEAWALL_CA", "SEAWALL_TOKEN_FILE")}
+
+
 class Machine:
     def __init__(self, name):
         assert len(name) == 1 and name in NAMES, f"no machine is called {name}"
@@ -49,9 +54,11 @@ class Machine:
         try:
             number = int((self.folder / "pid").read_text())
             state = pathlib.Path(f"/proc/{number}/stat").read_text().rsplit(")", 1)[1].split()[0]
+            threads = len(os.listdir(f"/proc/{number}/task"))
         except (FileNotFoundError, ProcessLookupError):
             return None
-        return None if state == "Z" else number
+        # Its ports and locks are held until the last thread has ended.
+        return None if state == "Z" and threads <= 1 else number
 
     def last_log(self):
         return (self.folder / "log").read_text(errors="replace")[-3000:]
@@ -61,7 +68,7 @@ class Machine:
             return
         settings = (self.folder / "etc/seawall/seawall.toml").read_text()
         settings = re.sub(r'(?<=^listen = ")(\w)(?=")', lambda found: address(found[1]), settings, flags=re.M)
-        settings = with_addresses(settings).replace('"/var/lib/', f'"{self.folder}/var/lib/')
+        settings = re.sub(r'"/(?=var/|etc/)', f'"{self.folder}/', with_addresses(settings))
         used = self.folder / "used.toml"
         used.write_text(settings)
         default = self.folder / "etc/default/seawall"
@@ -69,9 +76,9 @@ class Machine:
         variables = dict(line.split("=", 1) for line in lines)
         serves = variables.pop("SERVES", "standalone").split()
         log, out = open(self.folder / "log", "ab"), open(self.folder / "out", "wb")
-        command = [self.program, "--log", "info", *serves, "--config", used]
+        command = [self.program, *serves, "--config", used]
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=out, stderr=log, start_new_session=True,
-                                   env=os.environ | variables, cwd=self.folder)
+                                   env=without_login() | variables, cwd=self.folder)
         (self.folder / "pid").write_text(str(process.pid))
         deadline = time.monotonic() + START_SECONDS
         while waits and "ready" not in (self.folder / "out").read_text().split():
@@ -93,6 +100,8 @@ class Machine:
         assert options[-1] == "seawall", options
         if action in ("stop", "restart", "disable"):
             self.stop()
+        if action == "reload":
+            os.kill(self.process(), signal.SIGHUP)
         if action in ("start", "restart"):
             self.start("--no-block" not in options)
 
@@ -108,16 +117,20 @@ class Machine:
             new = self.folder / "usr/bin/new"
             new.symlink_to(self.folder / "home" / words[-1])
             return new.replace(self.program)
+        if words[:2] == ["install", "-o"]:
+            del words[1:3]  # there is no such user here
         program = self.program if words[0] == "seawall" else words[0]
         words = [program, *map(self.path, words[1:])]
-        sys.exit(subprocess.run(words, cwd=self.folder / "home").returncode)
+        sys.exit(subprocess.run(words, cwd=self.folder / "home", env=without_login()).returncode)
 
 
-def curl(url):
+def curl(url, authority):
+    import ssl
     import urllib.request  # takes longer than all others together
 
+    handlers = urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=authority))
     try:
-        urllib.request.urlopen(url, timeout=30).read()
+        urllib.request.build_opener(*handlers).open(url, timeout=30).read()
     except OSError as error:
         print(url, getattr(error, "reason", error), file=sys.stderr)
         sys.exit(22)
@@ -134,11 +147,12 @@ def main(program, *words):
             target.unlink(missing_ok=True)
             target.hardlink_to(file)
     elif program == "curl":
-        curl(with_addresses(words[-1]))
+        curl(with_addresses(words[-1]), words[words.index("--cacert") + 1])
     else:
         binary = os.environ["SEAWALL_BINARY"]
-        os.execv(binary, [binary, *map(with_addresses, words)])
+        words = [address(word) if option == "--host" else with_addresses(word) for option, word in zip(("", *words), words)]
+        os.execv(binary, [binary, *words])
 
 
 if __name__ == "__main__":
-    main(os.path.basename(sys.argv[0]), *sys.argv[1:])
+    main(*sys.argv[1:])

@@ -5,7 +5,6 @@ Topics open again and go on. What is missing is what the page of the guides says
 
 import shutil
 import signal
-import subprocess
 import tempfile
 import time
 
@@ -13,13 +12,9 @@ import pulsar
 
 import machines
 from guides import Site, read_page
-from three_nodes import QUIET, read_all
+from three_nodes import connect, read_all
 
 RESTORE = "Restoring metadata from a backup"
-
-
-def connect(site):
-    return pulsar.Client(site.service_url, operation_timeout_seconds=60, logger=QUIET)
 
 
 def publish(client, topic, numbers):
@@ -35,7 +30,7 @@ def publish(client, topic, numbers):
 def unload(site, *topics):
     """The topic's next message begins a new ledger."""
     for topic in topics:
-        site.run(f"seawall admin --admin-url http://a:8080 topics unload {topic}")
+        site.run(f"seawall admin --admin-url https://a:8443 topics unload {topic}")
 
 
 def restore_one_of_living_group(site):
@@ -43,10 +38,9 @@ def restore_one_of_living_group(site):
     machine, data = machines.Machine("c"), "/var/lib/seawall"
     machine.stop()
     command = f"ssh c sudo seawall admin metadata restore {data}/backup --data {data}"
-    refused = subprocess.run(command, shell=True, env=site.environment, capture_output=True, text=True)
+    refused = site.attempt(command)
     assert refused.returncode == 1 and "holds metadata" in refused.stderr, refused
-    shutil.rmtree(machine.folder / "var/lib/seawall/metadata-group")
-    site.run(command)
+    site.run(f"{command} --replace --earlier-restores 1")
     machine.start(waits=False)
     deadline = time.monotonic() + 60
     while machine.process():
@@ -75,12 +69,9 @@ def main():
         unload(site, "rolled", "consumed")
         later = publish(client, "rolled", range(150, 200))
         publish(client, "consumed", range(100, 110))
-        site.run("seawall admin --admin-url http://a:8080 topics truncate consumed")
+        site.run("seawall admin --admin-url https://a:8443 topics truncate consumed")
         created = publish(client, "created", range(10))
-        shutil.copytree(machines.root() / "a/etc", machines.root() / "d/etc", dirs_exist_ok=True)
-        settings = machines.root() / "d/etc/seawall/seawall.toml"
-        lines = (site.home / "node.toml").read_text().replace("NODE", "d").replace('"metadata", ', "").splitlines()
-        settings.write_text("\n".join(line for line in lines if "member" not in line and "founders" not in line))
+        site.run("sh configure.sh d no-metadata")
         machines.Machine("d").start()
         # Bookies delete the first ledger of `consumed`, which the backup lists.
         time.sleep(5)

@@ -22,7 +22,7 @@ QUIET = pulsar.FileLogger(pulsar.LoggerLevel.Error, "/dev/null")
 
 
 def connect(cluster):
-    return pulsar.Client(cluster.service_url, operation_timeout_seconds=60, logger=QUIET)
+    return pulsar.Client(cluster.service_url, operation_timeout_seconds=60, logger=QUIET, **getattr(cluster, "client_options", {}))
 
 
 class Publisher:

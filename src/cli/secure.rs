@@ -87,7 +87,11 @@ fn install(folder: &Path, advertised: &str) -> Result<(), String> {
     let names = fs::read_dir(&finished).map_err(failed)?.map(|entry| Ok(entry?.file_name()));
     let mut names = names.collect::<io::Result<Vec<_>>>().map_err(failed)?;
     if let Some(taken) = names.iter().map(|name| folder.join(name)).find(|path| path.exists()) {
-        return Err(format!("{} exists, but {TOKEN} does not: move it away", taken.display()));
+        return Err(format!(
+            "{} exists, but {TOKEN} does not: put the token back, or create it with `seawall tokens \
+             create`. If you move it away instead, new keys replace those that clients use",
+            taken.display()
+        ));
     }
     names.sort_by_key(|name| name == TOKEN);
     for name in names {

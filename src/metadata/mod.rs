@@ -39,5 +39,5 @@ pub use replicated::{
     MemberLimits, MemberObserver, MemberServer, MemberStatus, MemberStep, MembersServer,
     MembersService, Observer, ReplicatedConfig, ReplicatedMetadata,
 };
-pub use restore::{RestoreError, RestoreRecord, restore};
+pub use restore::{RestoreError, RestoreOptions, RestoreRecord, restore};
 pub use server::{MetadataServer, MetadataService};

@@ -11,10 +11,14 @@ use serde::{Deserialize, Serialize};
 
 use super::backup::{BackupError, BackupInfo, read};
 use super::durable::{prepare_folder, write_restored};
-use super::store::Command;
+use super::replicated::FolderContent;
+use super::store::{Command, LOST_MAX};
 use super::{Expect, Metadata, MetadataError, ReplicatedConfig, Revision};
 use crate::domain::{Priority, WallTime};
-use crate::runtime::{Disk, DiskError};
+use crate::runtime::{Disk, DiskError, DiskResult};
+
+/// The file in a data folder with the revision of the last state that was restored into it, as text.
+const LAST_RESTORE: &str = "last-restore";
 
 /// The trace of a restore, in JSON. It is kept for ever, because records may be older than what bookies know.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,10 +94,18 @@ fn unreadable(detail: impl std::fmt::Display) -> MetadataError {
 pub enum RestoreError {
     /// The group may be alive, or its metadata newer than the backup.
     #[error(
-        "{} holds metadata. Restore a backup only if the whole metadata group is lost; then move this \
-         folder away on all its nodes", .0.display()
+        "{} holds metadata, which may be newer than the backup; nothing was changed. If a majority \
+         of the group can still run, do not restore. If it is lost for good, --replace renames this \
+         directory and restores the backup", .0.display()
     )]
     HasMetadata(PathBuf),
+    /// The numbers that this restore would continue with may have been used since an earlier one.
+    #[error(
+        "this backup is older than a restore on this node, so message ids would be given twice; \
+         nothing was changed. If that restore worked, just start the node. If metadata was lost \
+         again, use a newer backup, or add --earlier-restores {0} on every founder"
+    )]
+    RestoredBefore(u64),
     #[error(transparent)]
     Backup(#[from] BackupError),
     #[error(transparent)]
@@ -102,18 +114,30 @@ pub enum RestoreError {
     Disk(#[from] DiskError),
 }
 
-/// Writes the state in a backup into the data folder of a node that has no metadata. The group that the
-/// node founds at its next start begins with it.
-pub async fn restore(disk: &Disk, data: &Path, backup: &Path) -> Result<BackupInfo, RestoreError> {
+/// The operator's decisions for a restore.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RestoreOptions {
+    /// Renames the folder of a member that has taken part in a group, instead of refusing.
+    pub replaces: bool,
+    /// The number of restores since the backup was made. It must be the same on all founders.
+    pub earlier_restores: u8,
+}
+
+/// Writes the state in a backup into the data folder of a stopped node. The group that the node founds
+/// at its next start begins with it. Deletes nothing, and is idempotent until the group has run.
+pub async fn restore(
+    disk: &Disk,
+    data: &Path,
+    backup: &Path,
+    options: RestoreOptions,
+) -> Result<BackupInfo, RestoreError> {
     disk.create_directory(data).await?;
     let _lock = disk.lock(data).await?;
     let ReplicatedConfig { directory, former, .. } = ReplicatedConfig::alone(data);
-    for folder in [&directory, &former] {
-        if disk.exists(folder).await? && !disk.list(folder).await?.is_empty() {
-            return Err(RestoreError::HasMetadata(folder.clone()));
-        }
-    }
     let (info, mut store) = read(disk, backup).await?;
+    for _ in 0..options.earlier_restores {
+        store.skip_lost_numbers();
+    }
     let numbers = store.skip_lost_numbers();
     let record = RestoreRecord {
         format: 1,
@@ -126,7 +150,42 @@ pub async fn restore(disk: &Disk, data: &Path, backup: &Path) -> Result<BackupIn
     let put =
         Command::Put { key, value, expect: Expect::Any, session: None, store_bytes_max: u64::MAX };
     store.apply(&put).result?;
-    prepare_folder(disk, &directory).await?;
-    write_restored(disk, &directory, &store.to_snapshot()).await?;
+    let (state, revision) = (store.to_snapshot(), store.revision().0);
+    let content = FolderContent::read(disk, &directory, &state).await?;
+    let has_former = disk.exists(&former).await? && !disk.list(&former).await?.is_empty();
+    if !options.replaces && (has_former || content == FolderContent::Used) {
+        return Err(RestoreError::HasMetadata(if has_former { former } else { directory }));
+    }
+    let marker = data.join(LAST_RESTORE);
+    if content != FolderContent::Same {
+        let last = disk.read_file(&marker).await?.unwrap_or_default();
+        let last: u64 = String::from_utf8_lossy(&last).trim().parse().unwrap_or(0);
+        if revision / LOST_MAX <= last / LOST_MAX {
+            return Err(RestoreError::RestoredBefore(last / LOST_MAX - info.revision / LOST_MAX));
+        }
+        if has_former {
+            set_aside(disk, data, &former).await?;
+        }
+        if content != FolderContent::Nothing {
+            set_aside(disk, data, &directory).await?;
+        }
+        prepare_folder(disk, &directory).await?;
+        write_restored(disk, &directory, &state).await?;
+    } else {
+        // The restore before may have failed before the name was durable.
+        disk.sync_directory(&directory).await?;
+    }
+    disk.replace_file(&marker, Bytes::from(revision.to_string())).await?;
     Ok(info)
+}
+
+/// Renames a folder in `data` to the first free name `<name>.replaced-<number>`.
+async fn set_aside(disk: &Disk, data: &Path, folder: &Path) -> DiskResult<()> {
+    let name = |number: u32| folder.with_extension(format!("replaced-{number}"));
+    let mut number = 1;
+    while disk.exists(&name(number)).await? {
+        number += 1;
+    }
+    disk.rename(folder, &name(number)).await?;
+    disk.sync_directory(data).await
 }

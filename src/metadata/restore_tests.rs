@@ -11,11 +11,13 @@ use super::consensus::{MemberId, Membership};
 use super::store::LOST_MAX;
 use super::{
     BackupError, Expect, Metadata, MetadataClient, MetadataService, RemoteMetadata,
-    RemoteMetadataConfig, ReplicatedConfig, ReplicatedMetadata, RestoreError, RestoreRecord,
-    back_up, restore,
+    RemoteMetadataConfig, ReplicatedConfig, ReplicatedMetadata, RestoreError, RestoreOptions,
+    RestoreRecord, back_up, restore,
 };
 use crate::rpc::{Routes, ServerConfig, serve};
 use crate::runtime::{Runtime, Shutdown, Task, real};
+
+const PLAIN: RestoreOptions = RestoreOptions { replaces: false, earlier_restores: 0 };
 
 fn text(text: &str) -> Bytes {
     Bytes::copy_from_slice(text.as_bytes())
@@ -61,10 +63,10 @@ async fn a_backup_is_restored_and_no_number_is_given_twice() {
     let runtime = real::runtime();
     let folder = folder(&runtime, "restore").await;
     let backup = backup_of_lost(&runtime, &folder).await;
-    let refused = restore(&runtime.disk, &folder.join("lost"), &backup).await;
+    let refused = restore(&runtime.disk, &folder.join("lost"), &backup, PLAIN).await;
     assert!(matches!(refused, Err(RestoreError::HasMetadata(_))), "{refused:?}");
     let data = folder.join("new");
-    let info = restore(&runtime.disk, &data, &backup).await.unwrap();
+    let info = restore(&runtime.disk, &data, &backup, PLAIN).await.unwrap();
     for _ in 0..2 {
         let (member, metadata) = alone(&runtime, &data).await;
         assert_eq!(metadata.get("/a").await.unwrap().unwrap().value, "before");
@@ -77,10 +79,38 @@ async fn a_backup_is_restored_and_no_number_is_given_twice() {
         let version = metadata.put("/b", text("b"), Expect::Any, None).await.unwrap();
         assert!(version.0 > info.revision + LOST_MAX);
         member.stop().await;
-        let again = restore(&runtime.disk, &data, &backup).await;
+        let again = restore(&runtime.disk, &data, &backup, PLAIN).await;
         assert!(matches!(again, Err(RestoreError::HasMetadata(_))), "{again:?}");
     }
     runtime.disk.remove_directory(&folder).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_repeated_restore_deletes_nothing_and_gives_no_number_twice() {
+    let runtime = real::runtime();
+    let folder = folder(&runtime, "repeated").await;
+    let backup = backup_of_lost(&runtime, &folder).await;
+    let (disk, data) = (&runtime.disk, folder.join("lost"));
+    let replace = RestoreOptions { replaces: true, ..PLAIN };
+    for _ in 0..2 {
+        restore(disk, &data, &backup, replace).await.unwrap();
+    }
+    assert!(data.join("metadata-group.replaced-1/identity").exists());
+    assert!(!data.join("metadata-group.replaced-2").exists());
+    let (member, metadata) = alone(&runtime, &data).await;
+    let used = metadata.next_number("/n").await.unwrap();
+    member.stop().await;
+    // First with the restored group's folder, then after its loss.
+    for _ in 0..2 {
+        let refused = restore(disk, &data, &backup, replace).await;
+        assert_eq!(refused.err(), Some(RestoreError::RestoredBefore(1)));
+        disk.remove_directory(&data.join("metadata-group")).await.unwrap();
+    }
+    restore(disk, &data, &backup, RestoreOptions { earlier_restores: 1, ..PLAIN }).await.unwrap();
+    let (member, metadata) = alone(&runtime, &data).await;
+    assert!(metadata.next_number("/n").await.unwrap() >= used + LOST_MAX);
+    member.stop().await;
+    disk.remove_directory(&folder).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -100,7 +130,7 @@ async fn a_damaged_backup_restores_nothing() {
     damaged.push([&whole[..], b"more"].concat());
     for (case, bytes) in damaged.into_iter().enumerate() {
         std::fs::write(&bad, bytes).unwrap();
-        let refused = restore(&runtime.disk, &data, &bad).await;
+        let refused = restore(&runtime.disk, &data, &bad, PLAIN).await;
         let is_refused = matches!(
             refused,
             Err(RestoreError::Backup(BackupError::Damaged(_) | BackupError::Newer(_)))
@@ -157,7 +187,7 @@ async fn founders_begin_with_the_same_backup_or_not_at_all() {
     };
     // The third one has no backup.
     for (name, id) in [("mixed", 1), ("mixed", 2), ("good", 1), ("good", 2), ("good", 3)] {
-        restore(&runtime.disk, &data(name, id), &backup).await.unwrap();
+        restore(&runtime.disk, &data(name, id), &backup, PLAIN).await.unwrap();
     }
     let mixed = [start("mixed", 1).await, start("mixed", 2).await, start("mixed", 3).await];
     let reason = mixed[2].metadata.poisoned().await;

@@ -78,10 +78,12 @@ impl BookieAdmin for ClusterBookies {
         let cookies: Vec<CookieRecord> = self.list(COOKIES_PREFIX).await?;
         let drains: Vec<DrainRecord> = self.list(DrainRecord::PREFIX).await?;
         let registered = self.registrations().await?;
+        let mut addresses: BTreeMap<BookieId, String> =
+            cookies.into_iter().map(|cookie| (cookie.bookie, cookie.address)).collect();
+        addresses
+            .extend(drains.iter().filter_map(|drain| Some((drain.bookie, drain.address.clone()?))));
         let drains: BTreeMap<BookieId, DrainState> =
             drains.into_iter().map(|drain| (drain.bookie, drain.state)).collect();
-        let addresses: BTreeMap<BookieId, String> =
-            cookies.into_iter().map(|cookie| (cookie.bookie, cookie.address)).collect();
         let all: BTreeSet<BookieId> =
             addresses.keys().chain(registered.keys()).chain(drains.keys()).copied().collect();
         Ok(all
@@ -105,6 +107,9 @@ impl BookieAdmin for ClusterBookies {
     }
 
     async fn drain(&self, bookie: BookieId, is_forced: bool) -> Result<(), BookieRefusal> {
+        if self.drains.get(bookie).await?.is_some() {
+            return Ok(());
+        }
         self.known(bookie).await?;
         let rows = self.bookies().await?;
         let takes_copies = |row: &&BookieRow| row.bookie != bookie && row.state == "serving";
@@ -117,7 +122,8 @@ impl BookieAdmin for ClusterBookies {
             );
             return Err(BookieRefusal::NotNow(reason));
         }
-        Ok(self.drains.begin(bookie).await?)
+        let address = rows.into_iter().find(|row| row.bookie == bookie).and_then(|row| row.address);
+        Ok(self.drains.begin_at(bookie, address).await?)
     }
 
     async fn cancel_drain(&self, bookie: BookieId) -> Result<(), BookieRefusal> {

@@ -237,7 +237,7 @@ impl ClusterNode {
         let file = data.join("backup");
         disk.remove_directory(&ReplicatedConfig::alone(data).directory).await?;
         disk.replace_file(&file, backup).await?;
-        restore(&disk, data, &file).await?;
+        restore(&disk, data, &file, Default::default()).await?;
         self.machine.crash();
         Ok(())
     }

@@ -23,6 +23,12 @@ pub(super) struct RestoreOptions {
     /// Data directory of the node, which must be stopped
     #[arg(long)]
     data: PathBuf,
+    /// Restore although the node has metadata, which is kept as metadata-group.replaced-N
+    #[arg(long)]
+    replace: bool,
+    /// Number of restores since the backup was made; the same on every founder
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(..=100))]
+    earlier_restores: u8,
 }
 
 /// Writes a backup to a file, which appears when it is complete. Returns false if standard output is
@@ -60,7 +66,10 @@ pub(super) async fn restore(
     format: OutputFormat,
 ) -> Result<bool, AdminError> {
     let disk = real::runtime().disk;
-    let restored = metadata::restore(&disk, &options.data, &options.file).await;
+    let RestoreOptions { file, data, replace, earlier_restores } = options;
+    let decided =
+        metadata::RestoreOptions { replaces: *replace, earlier_restores: *earlier_restores };
+    let restored = metadata::restore(&disk, data, file, decided).await;
     let info = restored.map_err(|error| AdminError::File(error.to_string()))?;
     let created = UNIX_EPOCH + Duration::from_millis(info.created.0);
     let created = humantime::format_rfc3339_seconds(created);

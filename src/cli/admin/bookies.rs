@@ -66,36 +66,50 @@ impl BookieArgument {
     }
 }
 
-/// Returns the bookies at an address that are registered, or those that are lost. Decommissioned ones do not
-/// count.
-fn bookies_at(rows: &Value, address: &str, lost: bool) -> Vec<BookieArgument> {
-    let is_wanted = |row: &&Value| {
-        let is_registered = row.get("registered").and_then(Value::as_bool) == Some(true);
-        field(row, "address") == address
-            && field(row, "state") != "decommissioned"
-            && is_registered != lost
-    };
-    let rows = rows.as_array().into_iter().flatten().filter(is_wanted);
-    rows.map(|row| BookieArgument { bookie: field(row, "bookie") }).collect()
+/// Returns the bookies to remove at an address: none if that was done before. Fails with the reason
+/// if they cannot be told yet.
+fn bookies_at(rows: &Value, address: &str, lost: bool) -> Result<Vec<String>, &'static str> {
+    let (mut registered, mut missing, mut removed) = (Vec::new(), Vec::new(), Vec::new());
+    for row in rows.as_array().into_iter().flatten().filter(|row| field(row, "address") == address)
+    {
+        let list = match row.get("registered").and_then(Value::as_bool) {
+            _ if field(row, "state") == "decommissioned" => &mut removed,
+            Some(true) => &mut registered,
+            _ => &mut missing,
+        };
+        list.push(field(row, "bookie"));
+    }
+    match registered.len() {
+        // A lost bookie stays registered for a moment.
+        2.. => Err("several bookies are registered there"),
+        1 if !lost => Ok(registered),
+        // The new bookie of a node that is down must not be taken for a lost one.
+        0 if lost && !missing.is_empty() => Err(
+            "no bookie has replaced the lost one: start its node, or name the lost one by its id",
+        ),
+        _ if missing.is_empty() && removed.is_empty() => Err("no such bookie is there"),
+        _ => Ok(missing),
+    }
 }
 
-/// Finds the bookies at an address. A lost one stays registered for a moment.
+/// Finds the bookies to remove at an address.
 async fn find_at(
     connection: &Connection,
     address: &str,
     lost: bool,
-) -> Result<Vec<BookieArgument>, AdminError> {
-    for _ in 0..LOOKS_MAX {
+) -> Result<Vec<String>, AdminError> {
+    let mut looks = 0;
+    loop {
         let rows = connection.send(Method::GET, "/admin/v2/bookies").await?;
-        let found = bookies_at(&rows, address, lost);
-        // Without another one there, the lost one is meant.
-        let found = if found.is_empty() { bookies_at(&rows, address, true) } else { found };
-        if !found.is_empty() {
-            return Ok(found);
+        looks += 1;
+        match bookies_at(&rows, address, lost) {
+            Ok(found) => return Ok(found),
+            Err(reason) if looks >= LOOKS_MAX => {
+                return Err(AdminError::Usage(format!("{address}: {reason}; see `bookies list`")));
+            }
+            Err(_) => connection.pause(DRAIN_LOOK).await,
         }
-        connection.pause(DRAIN_LOOK).await;
     }
-    Err(AdminError::Usage(format!("no such bookie is at {address}; see `bookies list`")))
 }
 
 /// Removes one bookie; waits until repair has moved all its copies.
@@ -147,12 +161,14 @@ pub(super) async fn perform(
         BookiesCommand::Remove { bookie, lost } => {
             let found = match bookie.contains(':') {
                 true => find_at(connection, bookie, *lost).await?,
-                false => vec![BookieArgument { bookie: bookie.clone() }],
+                false => vec![bookie.clone()],
             };
-            for bookie in &found {
-                remove(connection, bookie).await?;
+            let words =
+                if found.is_empty() { "bookie was removed before" } else { "bookie removed" };
+            for bookie in found {
+                remove(connection, &BookieArgument { bookie }).await?;
             }
-            Ok(done(format, "bookie removed"))
+            Ok(done(format, words))
         }
         BookiesCommand::UnderReplicated => {
             let answer = connection.send(Method::GET, "/admin/v2/under-replicated").await?;
@@ -210,13 +226,21 @@ mod tests {
             row("02", "b:1", "missing", false),
             row("03", "b:1", "serving", true),
             row("04", "b:1", "decommissioned", false),
+            row("05", "c:1", "decommissioned", false),
+            row("06", "d:1", "decommissioned", false),
+            row("07", "d:1", "serving", true),
+            row("08", "e:1", "decommissioned", false),
+            row("09", "e:1", "missing", false),
         ]);
-        let found = |address, lost| -> Vec<String> {
-            bookies_at(&rows, address, lost).into_iter().map(|found| found.bookie).collect()
-        };
-        assert_eq!(found("b:1", false), ["03"]);
-        assert_eq!(found("b:1", true), ["02"]);
-        assert_eq!(found("a:1", true), [""; 0]);
+        let found = |address, lost| bookies_at(&rows, address, lost).ok().map(|ids| ids.join(","));
+        assert_eq!(found("b:1", false).unwrap(), "03");
+        assert_eq!(found("b:1", true).unwrap(), "02");
+        assert_eq!(found("a:1", true), None);
+        assert_eq!(found("c:1", false).unwrap(), "", "a second removal");
+        assert_eq!(found("d:1", true).unwrap(), "", "a second removal");
+        assert_eq!(found("e:1", true), None, "the new bookie is down");
+        assert_eq!(found("e:1", false).unwrap(), "09");
+        assert_eq!(found("typo:1", false), None);
     }
 
     #[test]

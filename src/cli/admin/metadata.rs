@@ -49,12 +49,13 @@ pub(super) enum MetadataCommand {
     /// Restore a backup after the metadata group was lost.
     ///
     /// Run it on the machine of each founder, with all nodes stopped, then start them. Refused if the
-    /// data directory has metadata. What was changed after the backup is lost.
+    /// data directory has metadata, unless --replace is given. What was changed after the backup is
+    /// lost.
     Restore(RestoreOptions),
     /// Delete the ledgers that restored metadata does not know.
     ///
     /// After a restore, bookies keep the messages that were written after the backup until this is
-    /// called.
+    /// called. It cannot be undone.
     DiscardLost,
 }
 

@@ -8,7 +8,7 @@ use super::connection::Connection;
 use crate::broker::Broker;
 use crate::connection::tls::with_tls;
 use crate::connection::{Connections, OpenConnection};
-use crate::runtime::{Accepted, Runtime, Shutdown, Task, is_any_host, is_loopback};
+use crate::runtime::{Accepted, Runtime, Shutdown, Task, is_any_host};
 
 /// The URLs of a broker for clients without and with TLS.
 #[derive(Clone)]
@@ -21,9 +21,10 @@ fn host_of(address: &str) -> &str {
     address.rsplit_once(':').map_or(address, |(host, _)| host)
 }
 
-/// Returns the name that a certificate has for a host: rarely the address of this machine.
+/// Returns the name that a certificate has for a host: rarely the address of `localhost`. Other
+/// loopback addresses are not reached by that name.
 pub fn host_for_tls(host: &str) -> &str {
-    if is_loopback(&format!("{host}:0")) { "localhost" } else { host }
+    if matches!(host.trim_matches(['[', ']']), "127.0.0.1" | "::1") { "localhost" } else { host }
 }
 
 fn port_of(address: &str) -> &str {

@@ -31,6 +31,9 @@ pub struct DrainRecord {
     pub format: u32,
     pub bookie: BookieId,
     pub state: DrainState,
+    /// The bookie's last address, by which operators still find it after its cookie is deleted.
+    #[serde(default)]
+    pub address: Option<String>,
 }
 
 impl DrainRecord {
@@ -73,7 +76,16 @@ impl Drains {
 
     /// Begins to drain a bookie. Idempotent.
     pub async fn begin(&self, bookie: BookieId) -> Result<(), MetadataError> {
-        let record = DrainRecord { format: 1, bookie, state: DrainState::Draining };
+        self.begin_at(bookie, None).await
+    }
+
+    /// Begins to drain a bookie, and records its address.
+    pub async fn begin_at(
+        &self,
+        bookie: BookieId,
+        address: Option<String>,
+    ) -> Result<(), MetadataError> {
+        let record = DrainRecord { format: 1, bookie, state: DrainState::Draining, address };
         match self.put(&record, Expect::Absent).await {
             Err(MetadataError::VersionMismatch { .. }) => Ok(()),
             other => other,
@@ -103,7 +115,8 @@ impl Drains {
             if before == Some(state) || before == Some(DrainState::Decommissioned) {
                 return Ok(());
             }
-            let record = DrainRecord { format: 1, bookie, state };
+            let address = DrainRecord::decode(&found.value).and_then(|record| record.address);
+            let record = DrainRecord { format: 1, bookie, state, address };
             match self.put(&record, Expect::Version(found.version)).await {
                 Err(MetadataError::VersionMismatch { .. } | MetadataError::OutcomeUnknown(_)) => {}
                 other => return other,

@@ -18,18 +18,22 @@ pub enum MetadataStartError {
     FormerStandalone(PathBuf),
     /// A version before the migration wrote to a folder of its own beside the one of the group.
     #[error(
-        "both {} (written by an older version) and {} hold metadata: move the folder that is out of date \
-         out of the data folder", .former.display(), .current.display()
+        "both {} (written by an older version) and {} hold metadata: move one of them out of the \
+         data folder, and keep it until you have checked that no topic is missing", .former.display(), .current.display()
     )]
     TwoStores { former: PathBuf, current: PathBuf },
     /// A member that joins a running group is sent that group's state.
     #[error(
-        "a backup was restored into this folder, and this node does not found a group: set `metadata.founders`"
+        "a backup was restored into this folder, and this node does not found a group: set \
+         `metadata.founders`. To join a running group instead, rename this node's `metadata-group`, \
+         which holds only the backup"
     )]
     RestoredWithoutFounders,
     /// The folder's log would be taken for that of another member, or of another group.
     #[error(
-        "this folder belongs to member {found} of a metadata group, and `metadata.member` is {configured}"
+        "this folder belongs to member {found} of a metadata group, and `metadata.member` is \
+         {configured}: correct the setting, or set `data` to an empty directory for a new member. Keep \
+         this one: it may hold the only copy of messages"
     )]
     OtherMember { found: u64, configured: u64 },
     /// A node that was not configured as a member would take part under the wrong id.

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use super::ReplicatedConfig;
 use super::applying::Results;
 use super::codec::message_to_wire;
+use super::contact::Contact;
 use super::identity::MemberIdentity;
 use super::peer::Peer;
 use super::request::Request;
@@ -55,6 +56,7 @@ pub(super) struct Driver {
     /// Peers that are not in the newest membership known here, oldest first.
     unknown_peers: VecDeque<MemberId>,
     identity: MemberIdentity,
+    contact: Contact,
     stop: ShutdownSignal,
     /// Logical time, ahead of the store's. Only a leader's counts.
     logical: Duration,
@@ -106,6 +108,7 @@ impl Driver {
             peers: BTreeMap::new(),
             unknown_peers: VecDeque::new(),
             identity,
+            contact: Contact::default(),
             stop,
             logical: Duration::ZERO,
             observed: now,
@@ -150,6 +153,10 @@ impl Driver {
 
     async fn introduce_and_work(&mut self) -> Result<(), String> {
         self.introduce().await?;
+        if self.stop.is_triggered() {
+            // The introduction may be incomplete, and nothing must be written before it.
+            return Ok(());
+        }
         self.work().await
     }
 
@@ -285,6 +292,7 @@ impl Driver {
             }
             Request::Message { from, address, message } => {
                 self.connect_sender(from, address);
+                self.contact.heard(from, &message.body);
                 Event::Message { from, message }
             }
             Request::Unreachable { member } => {
@@ -521,29 +529,23 @@ impl Driver {
             in_state!("metadata: the membership is joint")
         });
         let mut status = self.shared.status();
-        let before = (status.role, status.leader);
+        let mut is_news = status.leader != self.machine.leader();
         status.role = self.machine.role();
         status.term = self.machine.term();
         status.leader = self.machine.leader();
         status.commit = self.machine.commit();
         status.last = self.machine.log().last_index();
         status.matched = self.machine.matched();
-        let mut is_news = before != (status.role, status.leader);
         if status.membership != *self.machine.log().membership() {
             status.membership = self.machine.log().membership().clone();
             is_news = true;
         }
-        if is_news {
-            if let Some(address) = status.leader.and_then(|id| status.membership.addresses.get(&id))
-            {
-                self.shared.leader.set(address.clone());
-            }
-            tracing::info!(
-                id = self.config.id.0, role = ?status.role, term = status.term, leader = ?status.leader,
-                membership = ?status.membership, commit = status.commit, last = status.last,
-                "metadata member"
-            );
+        if is_news
+            && let Some(address) = status.leader.and_then(|id| status.membership.addresses.get(&id))
+        {
+            self.shared.leader.set(address.clone());
         }
+        self.contact.update(now, &mut status);
     }
 }
 

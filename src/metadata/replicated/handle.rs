@@ -1,7 +1,7 @@
 //! The handle of a member, for users in the same process. Only the leader answers; another member
 //! returns the leader's address.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -81,6 +81,7 @@ impl ReplicatedMetadata {
             matched: BTreeMap::new(),
             store_bytes: opened.store.bytes(),
             capacity: config.capacity,
+            lost: BTreeSet::new(),
         };
         let shared = Arc::new(Shared::new(opened.store, status));
         let (requests, inbox) = mailbox(config.queue_length.max(1));

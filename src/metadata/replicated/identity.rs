@@ -5,10 +5,14 @@
 //! Each folder therefore gets a random number, its *incarnation*, when it is created. Before it
 //! takes part for the first time, the member sends the number to a majority of the others, which
 //! record it before they answer. A member known under another number must not take part; any two
-//! majorities of the others overlap.
+//! majorities of the others overlap. The new member records their numbers in turn, because they
+//! never greet again.
+//!
+//! Until then the folder stands for no vote and no entry, so its member id and its founders follow
+//! the settings: a refused start leaves nothing behind that an operator would have to delete.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,6 +22,7 @@ use tokio::sync::Mutex;
 use tonic::Code;
 
 use super::ReplicatedConfig;
+use super::storage::undo_founding;
 use crate::metadata::MetadataStartError;
 use crate::metadata::consensus::MemberId;
 use crate::metadata::durable::{find_logs, prepare_folder, read_restored};
@@ -25,7 +30,7 @@ use crate::reached;
 use crate::rpc::generated::consensus as wire;
 use crate::rpc::generated::consensus::consensus_client::ConsensusClient;
 use crate::rpc::{Channel, MESSAGE_BYTES_MAX};
-use crate::runtime::{Disk, Runtime};
+use crate::runtime::{Disk, DiskResult, Runtime};
 
 const FILE_NAME: &str = "identity";
 /// The maximum number of members remembered; they are never forgotten, and further ones are
@@ -35,6 +40,13 @@ const KNOWN_MAX: usize = 4096;
 const GREETING_LIMIT: Duration = Duration::from_secs(1);
 /// The pause between two rounds of greetings.
 const PAUSE: Duration = Duration::from_millis(200);
+/// The round of greetings after which the members that have not answered are logged.
+const ROUND_REPORTED: u64 = 10;
+const CHECK_MOUNT: &str = "Check that its disk is mounted. If the disk is lost";
+/// The advice for a node that cannot take part under its id. It changes nothing on other nodes' disks.
+const REPLACE_MEMBER: &str = "follow the guide \"Losing all disks of a node\": remove this member \
+    from the group, and add the node under an id that was never used, without `metadata.founders`. \
+    Leave the data of the other nodes as it is";
 
 /// The identity of this member, and those of the members that greeted it.
 #[derive(Clone)]
@@ -109,6 +121,7 @@ impl MemberIdentity {
         let disk = runtime.disk.clone();
         prepare_folder(&disk, &config.directory).await?;
         let path = config.directory.join(FILE_NAME);
+        let mut is_unused = false;
         let mut identity = match disk.read_file(&path).await? {
             Some(bytes) => {
                 let corrupt = |detail| MetadataStartError::corrupt(FILE_NAME, detail);
@@ -117,6 +130,7 @@ impl MemberIdentity {
                     // A first start that failed may have left the name unsynced. It must be durable
                     // before that of the log.
                     disk.sync_directory(&config.directory).await?;
+                    is_unused = undo_founding(&disk, config, found.origin != 0).await?;
                 }
                 found
             }
@@ -142,7 +156,12 @@ impl MemberIdentity {
         };
         if identity.member != config.id && identity.member.0 != 0 {
             let (found, configured) = (identity.member.0, config.id.0);
-            return Err(MetadataStartError::OtherMember { found, configured });
+            if !is_unused {
+                return Err(MetadataStartError::OtherMember { found, configured });
+            }
+            tracing::info!("this node never took part as member {found}, and is {configured} now");
+            identity.member = config.id;
+            disk.replace_file(&path, identity.to_bytes()).await?;
         }
         identity.member = config.id;
         let Identity { incarnation, origin, .. } = identity;
@@ -156,6 +175,11 @@ impl MemberIdentity {
 
     pub(super) fn origin(&self) -> u64 {
         self.0.origin
+    }
+
+    /// Returns whether this member has passed its introduction, and so may have taken part.
+    pub(super) async fn is_introduced(&self) -> bool {
+        self.0.identity.lock().await.introduced
     }
 
     /// Returns whether a member is known under another incarnation: its old disk has come back.
@@ -208,13 +232,17 @@ impl MemberIdentity {
         let founds = !config.founders.voters.is_empty();
         let mut others = others(&runtime, &config);
         let (mut all, mut greeted) = (others.len(), 0);
+        let (mut met, mut round) = (BTreeMap::new(), 0);
         while all > 0 && greeted < all / 2 + 1 {
             let mut left = Vec::new();
             for other in others {
                 let (from, to, origin) = (config.id.0, other.id, self.0.origin);
                 let greeting = wire::Greeting { from, to, incarnation, founds, origin };
                 match greet(&other, greeting).await {
-                    Ok(0) => greeted += 1,
+                    Ok(wire::Greeted { other: 0, member, incarnation }) => {
+                        greeted += 1;
+                        met.extend((incarnation != 0).then_some((MemberId(member), incarnation)));
+                    }
                     Ok(_) => return Err(another_disk(config.id, other.channel.address())),
                     Err(Code::AlreadyExists) => all -= 1,
                     Err(Code::PermissionDenied) => {
@@ -223,16 +251,27 @@ impl MemberIdentity {
                     Err(Code::Aborted) => {
                         return Err(another_origin(other.channel.address()));
                     }
+                    Err(Code::DataLoss) => {
+                        return Err(running_group(config.id, other.channel.address(), origin));
+                    }
                     Err(_) => left.push(other),
                 }
             }
             others = left;
+            round += 1;
+            for other in others.iter().filter(|_| round == ROUND_REPORTED) {
+                let address = other.channel.address();
+                tracing::warn!(address, "the first start waits for this metadata member");
+            }
             if !others.is_empty() {
                 runtime.clock.sleep(PAUSE).await;
             }
         }
         let mut identity = self.0.identity.lock().await;
-        let next = Identity { introduced: true, ..identity.clone() };
+        let mut next = Identity { introduced: true, ..identity.clone() };
+        for (member, incarnation) in met {
+            next.known.entry(member).or_insert(incarnation);
+        }
         let written = self.0.disk.replace_file(&self.0.path, next.to_bytes()).await;
         written.map_err(|error| error.to_string())?;
         *identity = next;
@@ -253,27 +292,46 @@ fn others(runtime: &Runtime, config: &ReplicatedConfig) -> Vec<Other> {
     others.into_iter().map(|(id, address)| Other { id, channel: channel(address) }).collect()
 }
 
-async fn greet(other: &Other, greeting: wire::Greeting) -> Result<u64, Code> {
+async fn greet(other: &Other, greeting: wire::Greeting) -> Result<wire::Greeted, Code> {
     let channel = &other.channel;
     channel.ready().await.map_err(|_| Code::Unavailable)?;
     let mut client =
         ConsensusClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let answer = channel
         .bounded(GREETING_LIMIT, async move { Ok(client.greet(greeting).await?.into_inner()) });
-    answer.await.map(|greeted| greeted.other).map_err(|status| status.code())
+    answer.await.map_err(|status| status.code())
 }
 
 fn another_group(id: MemberId, address: &str) -> String {
     format!(
         "the node at {address} belongs to a metadata group without member {id}: remove \
-         `metadata.founders` from the settings of this node and add it to that group"
+         `metadata.founders` from the settings of this node and add it to that group. If member \
+         {id} was removed from it, set `metadata.member` to an id that was never used"
     )
 }
 
+/// Returns the refusal by a founder that has not taken part yet, either.
 fn another_origin(address: &str) -> String {
     format!(
-        "the node at {address} did not begin with the same metadata as this one: move the folder \
-         `metadata-group` away on all founders and restore the same backup on each"
+        "the node at {address} did not begin with the same metadata as this one, and neither has \
+         joined a group yet. If you are restoring metadata, restore the same backup on both. If \
+         other members still have a quorum, {REPLACE_MEMBER}"
+    )
+}
+
+/// Returns the refusal of a founder by a member of a group that began with another state.
+fn running_group(id: MemberId, address: &str, origin: u64) -> String {
+    if origin == 0 {
+        return format!(
+            "the node at {address} belongs to a metadata group that has been running, and this node \
+             has none of the data of member {id}. {CHECK_MOUNT}, {REPLACE_MEMBER}"
+        );
+    }
+    format!(
+        "a backup was restored on this node, but the node at {address} did not begin with the same \
+         metadata and may have newer data. If its group can reach a quorum, do not restore: put \
+         this node's former directory `metadata-group` back, or {REPLACE_MEMBER}. Only if a majority \
+         is lost for good, follow the guide \"Restoring metadata from a backup\""
     )
 }
 
@@ -285,7 +343,44 @@ fn origin_of(restored: Option<Bytes>) -> u64 {
 
 fn another_disk(id: MemberId, address: &str) -> String {
     format!(
-        "the node at {address} knows member {id} with another disk: votes and entries acknowledged on that disk \
-         are lost. Remove member {id} from the group and add this node under an id that was never used"
+        "the node at {address} knows member {id} with another disk, which holds its votes and \
+         acknowledged entries. {CHECK_MOUNT}, {REPLACE_MEMBER}"
     )
+}
+
+/// The content of a member's folder, compared with a state that is to be restored into it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::metadata) enum FolderContent {
+    Nothing,
+    /// That state, with which the member has not taken part yet.
+    Same,
+    /// Another state, with which the member has not taken part.
+    Unused,
+    /// Votes and entries of a group, or damaged files that may be.
+    Used,
+}
+
+impl FolderContent {
+    pub(in crate::metadata) async fn read(
+        disk: &Disk,
+        directory: &Path,
+        state: &Bytes,
+    ) -> DiskResult<Self> {
+        if !disk.exists(directory).await? || disk.list(directory).await?.is_empty() {
+            return Ok(Self::Nothing);
+        }
+        let origin = match disk.read_file(&directory.join(FILE_NAME)).await? {
+            Some(bytes) => {
+                let identity = Identity::from_bytes(bytes).ok();
+                identity.filter(|identity| !identity.introduced).map(|identity| identity.origin)
+            }
+            None if !find_logs(disk, directory).await?.is_empty() => None,
+            None => read_restored(disk, directory).await.ok().map(origin_of),
+        };
+        Ok(match origin {
+            Some(origin) if origin == origin_of(Some(state.clone())) => Self::Same,
+            Some(_) => Self::Unused,
+            None => Self::Used,
+        })
+    }
 }

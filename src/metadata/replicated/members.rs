@@ -65,6 +65,17 @@ impl ReplicatedMetadata {
         if membership.voters.contains(&member) && !is_new {
             return Ok(MemberStep::Done);
         }
+        let status = self.status();
+        if let Some(known) = membership.addresses.get(&member)
+            && membership.voters.contains(&member)
+            && !status.lost.contains(&member)
+            && !membership.is_sole_voter(member)
+        {
+            return Err(MetadataError::Refused(format!(
+                "member {member} is running at {known}: a new member needs an id that was never \
+                 used, and a member that moves must be stopped first"
+            )));
+        }
         let base = membership;
         let mut wanted = base.clone();
         wanted.addresses.insert(member, address.to_owned());
@@ -94,6 +105,15 @@ impl ReplicatedMetadata {
         if wanted.voters.is_empty() {
             let reason = format!("member {member} is the only one that votes");
             return Err(MetadataError::Refused(reason));
+        }
+        // Such a change could neither be committed nor taken back.
+        let lost: Vec<u64> =
+            wanted.voters.intersection(&self.status().lost).map(|lost| lost.0).collect();
+        if 2 * lost.len() >= wanted.voters.len() {
+            return Err(MetadataError::Refused(format!(
+                "without member {member} the group would have no quorum, because members {lost:?} \
+                 do not answer: start or remove them first"
+            )));
         }
         self.step(base, wanted).await
     }

@@ -4,6 +4,7 @@
 mod applying;
 mod codec;
 mod config;
+mod contact;
 mod driver;
 mod handle;
 mod identity;
@@ -25,6 +26,7 @@ mod tests;
 pub use config::{MemberLimits, ReplicatedConfig};
 pub use handle::ReplicatedMetadata;
 pub(super) use handle::StoreWatch;
+pub(super) use identity::FolderContent;
 pub use members::{MemberStep, MembersServer, MembersService};
 pub use observer::{MemberObserver, Observer};
 pub use service::MemberServer;

@@ -89,17 +89,26 @@ impl Consensus for ConsensusService {
             let reason = format!("a greeting for member {to}, this is {}", self.id);
             return Err(Status::failed_precondition(reason));
         }
-        if founds && origin != self.identity.origin() {
-            reached!("metadata: two founders began with different states");
-            return Err(Status::aborted("this member began with other metadata"));
-        }
         let members = self.shared.status().membership.members();
         if founds && !members.is_empty() && !members.contains(&MemberId(from)) {
             reached!("metadata: a founder met another group");
             let reason = format!("member {from} does not belong to this group");
             return Err(Status::permission_denied(reason));
         }
+        let is_introduced = self.identity.is_introduced().await;
+        if founds && origin != self.identity.origin() {
+            reached!("metadata: two founders began with different states");
+            return Err(match is_introduced {
+                true => Status::data_loss("this member's group has run with other metadata"),
+                false => Status::aborted("this member began with other metadata"),
+            });
+        }
         let known = self.identity.get_to_know(MemberId(from), incarnation).await;
-        known.map(|other| Response::new(Greeted { other })).map_err(Status::unavailable)
+        let mut greeted =
+            Greeted { other: known.map_err(Status::unavailable)?, ..Greeted::default() };
+        if is_introduced {
+            (greeted.member, greeted.incarnation) = (self.id.0, self.identity.incarnation());
+        }
+        Ok(Response::new(greeted))
     }
 }

@@ -1,6 +1,6 @@
 //! State shared by handles and driver: the applied store and the member's status.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::metadata::consensus::{Index, MemberId, Membership, Role, Term};
 use crate::metadata::store::{Capacity, Store, Watches};
@@ -34,6 +34,8 @@ pub struct MemberStatus {
     pub store_bytes: u64,
     /// As configured on this member. That of the leader is in force.
     pub capacity: Capacity,
+    /// The members that have not answered for some seconds; empty unless this member leads.
+    pub lost: BTreeSet<MemberId>,
 }
 
 /// The reason no more changes are accepted.

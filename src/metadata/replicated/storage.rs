@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use prost::Message as _;
 
+use super::ReplicatedConfig;
 use super::codec::{mark_from_wire, mark_to_wire, write_from_wire, write_to_wire};
 use super::migration::{read_former, remove_former};
 use crate::metadata::MetadataStartError;
@@ -20,11 +21,11 @@ use crate::metadata::consensus::{Entry, HardState, Index, Restored, SnapshotMark
 use crate::metadata::durable::{
     GROUP_BYTES, LogFile, RecoveredLog, SNAPSHOT_NAME, find_logs, log_first, log_name,
     prepare_folder, read_restored, read_snapshot, read_snapshot_part, remove_logs, remove_restored,
-    write_snapshot,
+    write_restored, write_snapshot,
 };
 use crate::metadata::store::Store;
 use crate::rpc::generated::consensus as wire;
-use crate::runtime::{DiskResult, Runtime};
+use crate::runtime::{Disk, DiskResult, Runtime};
 use crate::{invariant, reached};
 
 /// The index of the snapshot that holds the state of a former standalone node, or of a backup.
@@ -60,6 +61,30 @@ pub(super) fn decode_snapshot(payload: Bytes) -> Result<(SnapshotMark, Store), S
     let mark = mark_from_wire(file.mark).map_err(|error| error.to_string())?;
     let store = Store::from_snapshot(file.state).map_err(|error| error.to_string())?;
     Ok((mark, store))
+}
+
+/// Undoes the founding of a member that has never taken part, if the settings name other founders now.
+/// Returns false, and changes nothing, if the folder holds the metadata of a standalone node.
+pub(super) async fn undo_founding(
+    disk: &Disk,
+    config: &ReplicatedConfig,
+    is_restored: bool,
+) -> Result<bool, MetadataStartError> {
+    let directory = &config.directory;
+    let Some(payload) = read_snapshot(disk, directory).await? else { return Ok(true) };
+    let (mark, store) = decode_snapshot(payload)
+        .map_err(|detail| MetadataStartError::corrupt(SNAPSHOT_NAME, detail))?;
+    if mark.index > MIGRATED_INDEX || (mark.index == MIGRATED_INDEX && !is_restored) {
+        return Ok(false);
+    }
+    if mark.membership != config.founders {
+        if is_restored {
+            write_restored(disk, directory, &store.to_snapshot()).await?;
+        }
+        disk.remove(&directory.join(SNAPSHOT_NAME)).await?;
+        disk.sync_directory(directory).await?;
+    }
+    Ok(true)
 }
 
 impl Storage {

@@ -15,7 +15,6 @@ mod watches;
 #[cfg(test)]
 mod tests;
 
-#[cfg(test)]
 pub(super) use backup::LOST_MAX;
 pub use command::{Command, Done, RequestId};
 pub use command_codec::{CommandDamage, decode_group, encode_group};

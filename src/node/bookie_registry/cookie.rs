@@ -42,11 +42,15 @@ pub struct CookieRecord {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CookieError {
     /// Metadata has lost the record of a bookie it knew.
-    #[error("metadata holds no cookie of bookie {0}, which was registered before")]
+    #[error(
+        "metadata holds no cookie of bookie {0}, which was registered before. Unless `admin bookies \
+         list` shows it as decommissioned, keep its data: it may hold the only copy of messages"
+    )]
     Missing(BookieId),
     /// The folder belongs to another identity.
     #[error(
-        "this folder belongs to bookie {expected}, its disks to {found}: they were wiped or swapped"
+        "this folder belongs to bookie {expected}, its disks to {found}: they were wiped or swapped. \
+         Check that the right disks are mounted"
     )]
     Swapped {
         /// The identity registered from this folder.
@@ -56,8 +60,10 @@ pub enum CookieError {
     },
     /// The metadata is that of another cluster, or a new one after all metadata was lost.
     #[error(
-        "this folder belongs to a bookie of cluster {expected}, metadata to cluster {found}: restore the metadata \
-         of the bookie's cluster"
+        "this folder belongs to a bookie of cluster {expected}, metadata to cluster {found}: check \
+         `metadata.addresses` and that the right disks are mounted, and keep the bookie's data. Only if \
+         the metadata of cluster {expected} is lost for good, follow the guide \"Restoring metadata \
+         from a backup\""
     )]
     OtherCluster { expected: String, found: String },
     /// The record cannot be decoded.

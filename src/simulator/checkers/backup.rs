@@ -45,7 +45,7 @@ pub(super) async fn backup_is_complete(state: &ClusterState) -> Result<u64, Fail
     let file = PathBuf::from(format!("/backup-{used}"));
     let data = file.with_extension("data");
     runtime.disk.replace_file(&file, backup).await?;
-    restore(&runtime.disk, &data, &file).await?;
+    restore(&runtime.disk, &data, &file, Default::default()).await?;
     let member = ReplicatedMetadata::start(runtime.clone(), ReplicatedConfig::alone(&data)).await?;
     let restored: Metadata = Arc::new(member.clone());
     let (found, next) = (records(&restored).await, restored.next_number(LEDGER_IDS).await);
