@@ -45,7 +45,7 @@ impl Gate {
         }
         let issuers = Issuers::start(runtime, &config.issuers, &stop);
         let source = SecretFiles { disk: runtime.disk.clone(), config: config.clone() };
-        let name = "keys, passwords or revoked tokens";
+        let name = "token keys, passwords and revoked tokens";
         let files = Refreshed::start(name, runtime, source, config.files_interval, stop).await?;
         Ok(Arc::new(Self { config, files: Some(files), issuers, ..Self::default() }))
     }

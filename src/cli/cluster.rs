@@ -11,7 +11,7 @@ use super::{FAILED, GOOD, USAGE};
 use crate::lab::local_cluster::{
     ClusterError, Layout, LocalCluster, NodeLayout, Reach, WorkFolder,
 };
-use crate::runtime::real::{self, ProcessSignals};
+use crate::runtime::real::{self, ProcessSignals, ReloadSignal};
 
 /// Interval between checks for processes that ended.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
@@ -28,9 +28,9 @@ enum Action {
     /// Run a cluster on this machine. Each node has its own process, folder and ports.
     ///
     /// Prints the addresses of all nodes and then the word `ready`. Stops all nodes on SIGINT and
-    /// SIGTERM. If a node ends, its log file is printed; the node is not restarted. Each entry is
-    /// stored on three nodes, or on all nodes if there are fewer. Settings in SEAWALL_… variables
-    /// apply to every node.
+    /// SIGTERM, and passes SIGHUP on to them. If a node ends, its log file is printed; the node is
+    /// not restarted. Each entry is stored on three nodes, or on all nodes if there are fewer.
+    /// Settings in SEAWALL_… variables apply to every node.
     ///
     /// Examples:
     ///   seawall cluster local
@@ -69,6 +69,8 @@ pub(super) fn cluster(command: &ClusterCommand) -> u8 {
 /// thread must live as long as the process.
 async fn local(options: &LocalCommand) -> Result<u8, ClusterError> {
     let mut signals = ProcessSignals::take().map_err(ClusterError::io("signals"))?;
+    // Passed on only when the nodes are ready: a process that has just begun would end by it.
+    let mut reload = ReloadSignal::take().map_err(ClusterError::io("signals"))?;
     let runtime = real::runtime();
     let folder = WorkFolder::open(options.data.as_deref(), "cluster")?;
     let layout = Layout::of_folder(folder.path(), usize::from(options.nodes))?;
@@ -94,6 +96,10 @@ async fn local(options: &LocalCommand) -> Result<u8, ClusterError> {
         tokio::select! {
             biased;
             () = signals.stop_asked() => break,
+            () = reload.received() => {
+                cluster.nodes.iter_mut().for_each(|node| node.ask_to_reload());
+                print_line(&"SIGHUP: the nodes reload certificates and keys; see their logs");
+            }
             () = runtime.clock.sleep(CHECK_INTERVAL) => {}
         }
         for node in &mut cluster.nodes {

@@ -27,6 +27,7 @@ mod tokens;
 use clap::{Args, CommandFactory, Parser, Subcommand};
 
 use crate::telemetry::logs::{self, LogFormat};
+use crate::telemetry::repeats::Repeats;
 
 /// Exit code of a successful command.
 pub const GOOD: u8 = 0;
@@ -55,15 +56,15 @@ struct Arguments {
 #[command(next_help_heading = "Logging")]
 struct LogOptions {
     /// Log filter, for example info,seawall::broker=debug; logs go to standard error
+    /// [default: info for a node, warn for other commands]
     #[arg(
         id = "log_filter",
         value_name = "FILTER",
         long = "log",
         env = "SEAWALL_LOG",
-        default_value = "warn,audit=info",
         global = true
     )]
-    filter: String,
+    filter: Option<String>,
     /// Log format
     #[arg(
         id = "log_format",
@@ -124,13 +125,17 @@ pub fn run() -> u8 {
         LogFormatName::Text => LogFormat::Text,
         LogFormatName::Json => LogFormat::Json,
     };
-    if let Err(error) = logs::start(&arguments.logs.filter, format) {
+    let is_node = matches!(arguments.command, Command::Standalone(_) | Command::Server(_));
+    let default = if is_node { logs::NODE_FILTER } else { logs::COMMAND_FILTER };
+    let filter = arguments.logs.filter.as_deref().unwrap_or(default);
+    let repeats = Repeats::default();
+    if let Err(error) = logs::start(filter, format, is_node.then(|| repeats.clone())) {
         output::print_error(&error);
         return USAGE;
     }
     match arguments.command {
-        Command::Standalone(command) => node::standalone(&command),
-        Command::Server(command) => node::server(&command),
+        Command::Standalone(command) => node::standalone(&command, &repeats),
+        Command::Server(command) => node::server(&command, &repeats),
         Command::Cluster(command) => cluster::cluster(&command),
         Command::Admin(command) => admin::admin(&command),
         Command::Produce(command) => produce::produce(&command),

@@ -11,19 +11,25 @@ use super::settings::{Problem, Problems, SettingFlags, Source};
 use super::{FAILED, GOOD, USAGE};
 use crate::node::{Node, NodeConfig};
 use crate::runtime::real::{
-    self, ProcessSignals, ServiceState, end_with_parent, notify_service_manager,
+    self, ProcessSignals, ReloadSignal, ServiceState, end_with_parent, notify_service_manager,
 };
+use crate::runtime::{Clock, Reloads, Runtime};
 use crate::settings::Refusal;
+use crate::telemetry::repeats::{Repeats, SUMMARY_INTERVAL};
 
 /// Maximum time for handing over topics and leadership on shutdown. Without metadata, or when all
 /// nodes stop at once, no other node can take them.
 const STOP_LIMIT: Duration = Duration::from_secs(15);
+/// The interval at which the process checks that it runs, and the delay that is reported.
+const PULSE: Duration = Duration::from_secs(1);
+const STALL_MIN: Duration = Duration::from_secs(3);
 
 /// Run a standalone node: metadata, storage and broker in one process
 ///
 /// Messages are acknowledged after they are synced to disk.
 ///
 /// Prints the addresses it listens on and the word `ready`. Stops cleanly on SIGINT and SIGTERM.
+/// SIGHUP reloads certificates, keys and passwords.
 ///
 /// Examples:
 ///   seawall standalone
@@ -47,7 +53,7 @@ pub(super) struct StandaloneCommand {
 ///
 /// Waits without limit for metadata and for enough bookies; health checks and metrics are available
 /// meanwhile. Then prints the addresses it listens on and the word `ready`. Stops cleanly on SIGINT
-/// and SIGTERM.
+/// and SIGTERM. SIGHUP reloads certificates, keys and passwords.
 ///
 /// Examples:
 ///   seawall server --config /etc/seawall.toml
@@ -65,24 +71,25 @@ pub(super) struct ServerCommand {
     ends_with: Option<u32>,
 }
 
-pub(super) fn standalone(command: &StandaloneCommand) -> u8 {
-    let mut source = Source::read(command.config.as_deref());
-    command.settings.add_to(&mut source);
-    let secured = match command.secure {
-        true => secure(&mut source).map(Some),
-        false => check_not_forgotten(&source).map(|()| None),
-    };
-    let secured = match secured {
-        Ok(secured) => secured,
-        Err(error) => {
-            print_error(&error);
-            return FAILED;
+pub(super) fn standalone(command: &StandaloneCommand, repeats: &Repeats) -> u8 {
+    run_process(repeats, async |runtime| {
+        let mut source = Source::read(command.config.as_deref());
+        command.settings.add_to(&mut source);
+        let secured = match command.secure {
+            true => secure(&mut source).map(Some),
+            false => check_not_forgotten(&source).map(|()| None),
+        };
+        match secured {
+            Ok(secured) => run_node(runtime, source, true, secured).await,
+            Err(error) => {
+                print_error(&error);
+                FAILED
+            }
         }
-    };
-    run_node(source, true, secured)
+    })
 }
 
-pub(super) fn server(command: &ServerCommand) -> u8 {
+pub(super) fn server(command: &ServerCommand, repeats: &Repeats) -> u8 {
     if let Some(parent) = command.ends_with {
         match end_with_parent(parent) {
             Ok(true) => {}
@@ -93,25 +100,74 @@ pub(super) fn server(command: &ServerCommand) -> u8 {
             }
         }
     }
-    let mut source = Source::read(command.config.as_deref());
-    command.settings.add_to(&mut source);
-    run_node(source, false, None)
+    run_process(repeats, async |runtime| {
+        let mut source = Source::read(command.config.as_deref());
+        command.settings.add_to(&mut source);
+        run_node(runtime, source, false, None).await
+    })
+}
+
+/// Runs `node` beside the tasks that last as long as the process. Returns the exit code.
+fn run_process(repeats: &Repeats, node: impl AsyncFnOnce(Runtime) -> u8) -> u8 {
+    let ended = real::run(|| async {
+        // Taken before any file is read: until then SIGHUP would end the process.
+        let signal = ReloadSignal::take()?;
+        let runtime = real::runtime();
+        let Runtime { clock, tasks, reloads, .. } = &runtime;
+        tasks.spawn("reload", reload_on(signal, reloads.clone()));
+        tasks.spawn("log summaries", summarise_regularly(clock.clone(), repeats.clone()));
+        tasks.spawn("stall detector", report_stalls(clock.clone()));
+        Ok(Box::pin(node(runtime)).await)
+    });
+    repeats.summarise();
+    ended.and_then(|code| code).unwrap_or_else(|error| {
+        print_error(&error);
+        FAILED
+    })
+}
+
+async fn reload_on(mut signal: ReloadSignal, reloads: Reloads) {
+    loop {
+        signal.received().await;
+        tracing::info!(
+            "SIGHUP: reloading the certificates, keys and passwords in use; changed settings need a restart"
+        );
+        reloads.request();
+    }
+}
+
+async fn summarise_regularly(clock: Clock, repeats: Repeats) {
+    loop {
+        clock.sleep(SUMMARY_INTERVAL).await;
+        repeats.summarise();
+    }
+}
+
+/// Logs the times in which the process did not run, which explain the timeouts that follow.
+async fn report_stalls(clock: Clock) {
+    loop {
+        let due = clock.now() + PULSE;
+        clock.sleep_until(due).await;
+        let late = clock.now().since(due);
+        if late >= STALL_MIN {
+            let seconds = late.as_secs();
+            tracing::warn!(seconds, "this process did not run: it was suspended or starved");
+        }
+    }
 }
 
 /// Runs a node until SIGINT, SIGTERM or a fatal error. Returns the exit code.
-fn run_node(source: Source, is_standalone: bool, secured: Option<Secured>) -> u8 {
-    let config = match read_config(source, is_standalone) {
-        Ok(config) => config,
+async fn run_node(
+    runtime: Runtime,
+    source: Source,
+    is_standalone: bool,
+    secured: Option<Secured>,
+) -> u8 {
+    match read_config(source, is_standalone) {
+        Ok(config) => serve(runtime, config, secured).await,
         Err(problems) => {
             print_error(&problems);
-            return USAGE;
-        }
-    };
-    match real::run(|| serve(config, secured)) {
-        Ok(code) => code,
-        Err(error) => {
-            print_error(&error);
-            FAILED
+            USAGE
         }
     }
 }
@@ -135,7 +191,7 @@ fn read_config(source: Source, is_standalone: bool) -> Result<NodeConfig, Proble
     Err(Problems(vec![Problem::of_refusal(origin, "roles", value, refusal)]))
 }
 
-async fn serve(config: NodeConfig, secured: Option<Secured>) -> u8 {
+async fn serve(runtime: Runtime, config: NodeConfig, secured: Option<Secured>) -> u8 {
     // Signal handlers are installed first, so that a signal during startup also stops the node
     // cleanly.
     let mut signals = match ProcessSignals::take() {
@@ -152,7 +208,7 @@ async fn serve(config: NodeConfig, secured: Option<Secured>) -> u8 {
             "access control is off: anyone who can connect can read, write and delete all data"
         );
     }
-    let runtime = real::runtime();
+    tracing::info!(version = env!("CARGO_PKG_VERSION"), "the node is starting");
     let (data, tls_port) = (config.data.display().to_string(), config.tls.pulsar_port);
     let https_port = config.tls.http_port;
     let starting = Box::pin(Node::start(runtime.clone(), config));
@@ -198,6 +254,7 @@ async fn serve(config: NodeConfig, secured: Option<Secured>) -> u8 {
         ));
     }
     print_line(&"ready");
+    tracing::info!("the node has started");
     notify(ServiceState::Ready);
     let code = tokio::select! {
         biased;
@@ -207,6 +264,7 @@ async fn serve(config: NodeConfig, secured: Option<Secured>) -> u8 {
             FAILED
         }
     };
+    tracing::info!("the node is stopping");
     notify(ServiceState::Stopping);
     match runtime.clock.timeout(STOP_LIMIT, node.stop()).await {
         Ok(()) => code,

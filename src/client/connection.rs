@@ -453,13 +453,13 @@ async fn read(connection: Arc<Connection>, mut stream: ReadHalf<ByteStream>, mut
             match next_frame(&mut buffer, connection.options.frame_bytes_max) {
                 Ok(Some(frame)) => {
                     if let Err(error) = connection.handle(frame) {
-                        tracing::warn!(%error, "Pulsar connection given up");
+                        tracing::warn!(%error, "closing Pulsar connection");
                         return connection.close();
                     }
                 }
                 Ok(None) => break,
                 Err(error) => {
-                    tracing::warn!(%error, "Pulsar connection given up");
+                    tracing::warn!(%error, "closing Pulsar connection");
                     return connection.close();
                 }
             }

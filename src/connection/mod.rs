@@ -10,8 +10,8 @@
 //! | pending publishes of a connection ([`InFlight`]) | the connection is not read until half of them have completed |
 //! | bytes queued for writing on a connection ([`Outbox`]) | its consumers receive nothing more, and it is not read, until half of them are written |
 //!
-//! Connections closed or refused at a limit or for a protocol error share one rate-limited warning
-//! for each port.
+//! Connections closed or refused at a limit or for a protocol error cause a warning, whose repeats
+//! are summarised for each port (`src/telemetry/repeats.rs`).
 
 mod audit;
 mod budget;
@@ -23,7 +23,6 @@ mod table;
 #[cfg(test)]
 mod tests;
 pub mod tls;
-mod warnings;
 mod web_address;
 
 pub use audit::Audit;

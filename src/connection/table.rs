@@ -12,9 +12,8 @@ use tokio::sync::Notify;
 
 use super::PEER_SHARE;
 use super::budget::{Charge, ReceiveBudget};
-use super::warnings::Warnings;
 use crate::domain::WallTime;
-use crate::runtime::{Accepted, Clock, Listener, Mutex, Runtime, Shutdown, ShutdownSignal};
+use crate::runtime::{Accepted, Listener, Mutex, Runtime, Shutdown, ShutdownSignal};
 use crate::{invariant, reached};
 
 /// The pause after a failed accept, so that a lack of file descriptors does not cause a busy loop.
@@ -43,7 +42,6 @@ struct Shared {
     runtime: Runtime,
     connections_max: usize,
     budget: ReceiveBudget,
-    warnings: Arc<Warnings>,
     state: Mutex<State>,
     ended: Notify,
     created: AtomicU64,
@@ -102,13 +100,16 @@ pub(super) struct Peer {
     pub(super) host: Arc<str>,
     since: WallTime,
     stop: Shutdown,
-    clock: Clock,
-    warnings: Arc<Warnings>,
+    protocol: &'static str,
+}
+
+fn warn_closed(protocol: &str, peer: &str, reason: &dyn Display) {
+    tracing::warn!(protocol, peer, %reason, "connection closed or refused");
 }
 
 impl Peer {
     pub(super) fn close(&self, reason: &dyn Display) {
-        self.warnings.add(self.clock.now(), &self.address, reason);
+        warn_closed(self.protocol, &self.address, reason);
         self.stop.trigger();
     }
 }
@@ -185,7 +186,6 @@ impl Connections {
             runtime: runtime.clone(),
             connections_max: connections_max.max(1),
             budget,
-            warnings: Arc::new(Warnings::new(protocol)),
             state: Mutex::default(),
             ended: Notify::new(),
             created: AtomicU64::new(0),
@@ -216,7 +216,7 @@ impl Connections {
                 }
                 Err(error) => {
                     reached!("connection: accept failed");
-                    self.0.warnings.add(clock.now(), "", &format_args!("cannot accept: {error}"));
+                    tracing::warn!(protocol = self.0.protocol, %error, "cannot accept connections");
                     clock.sleep(ACCEPT_PAUSE).await;
                 }
             }
@@ -246,7 +246,7 @@ impl Connections {
 
     /// Registers a connection, closing another one at the limit. Returns `None` if it is refused.
     pub(super) fn admit(&self, address: &str) -> Option<Arc<OpenConnection>> {
-        let Shared { runtime, connections_max, warnings, state, .. } = &*self.0;
+        let Shared { runtime, connections_max, protocol, state, .. } = &*self.0;
         let host: Arc<str> = host_of(address).into();
         let mut state = state.lock();
         // Closed connections may take a moment to end. Their number is bounded, too.
@@ -258,7 +258,7 @@ impl Connections {
             drop(state);
             reached!("connection: refused at the limit");
             self.0.refused.fetch_add(1, Ordering::Relaxed);
-            warnings.add(runtime.clock.now(), address, &"too many connections");
+            warn_closed(protocol, address, &"too many connections");
             return None;
         };
         let peer = Arc::new(Peer {
@@ -266,8 +266,7 @@ impl Connections {
             host: Arc::clone(&host),
             since: runtime.clock.wall(),
             stop: Shutdown::new(),
-            clock: runtime.clock.clone(),
-            warnings: Arc::clone(warnings),
+            protocol,
         });
         state.next += 1;
         let number = state.next;
@@ -304,7 +303,7 @@ impl Connections {
         let peer = state.open.get(&number).map(|entry| Arc::clone(&entry.peer));
         drop(state);
         if let Some(peer) = &peer {
-            tracing::info!(address = peer.address, "connection closed by an operator");
+            tracing::info!(peer = peer.address, "connection closed by an operator");
             peer.stop.trigger();
         }
         peer.is_some()
@@ -367,7 +366,7 @@ impl OpenConnection {
     /// Counts and logs that the client violated the protocol.
     pub fn protocol_error(&self, reason: &dyn Display) {
         self.connections.0.protocol_errors.fetch_add(1, Ordering::Relaxed);
-        self.peer.warnings.add(self.peer.clock.now(), &self.peer.address, reason);
+        warn_closed(self.peer.protocol, &self.peer.address, reason);
     }
 }
 

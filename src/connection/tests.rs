@@ -11,7 +11,6 @@ use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::sync::Notify;
 
 use super::table::host_of;
-use super::warnings::Warnings;
 use super::{
     Connections, InFlight, OpenConnection, Outgoing, ReceiveBudget, ReceiveBuffer, Use, Writer,
     outbox,
@@ -122,15 +121,6 @@ async fn a_buffer_is_charged_for_its_unfinished_frame_only() {
     let reading = buffer.read(&mut server, 0);
     assert!(futures_util::future::FutureExt::now_or_never(reading).is_none());
     assert_eq!(connections.budget().held(), 0);
-}
-
-#[test]
-fn many_bad_connections_share_one_warning() {
-    let warnings = Warnings::new("test");
-    let at = |seconds| Instant(0) + Duration::from_secs(seconds);
-    assert_eq!(warnings.count(at(1)), Some(1));
-    assert!((0..1000).all(|_| warnings.count(at(2)).is_none()));
-    assert_eq!(warnings.count(at(60)), Some(1001));
 }
 
 #[test]

@@ -17,6 +17,7 @@ mod network;
 mod prefetch;
 mod random;
 mod refreshed;
+mod reloads;
 mod shutdown;
 mod tasks;
 mod watched;
@@ -41,6 +42,7 @@ pub use network::{
 pub use prefetch::{prefetch, prefetch_queue};
 pub use random::{Random, RandomSource, mix};
 pub use refreshed::{FILES_INTERVAL, Refreshed, ValueSource};
+pub use reloads::Reloads;
 pub use shutdown::{Shutdown, ShutdownSignal};
 pub use tasks::{Task, TaskCancelled, TaskDriver, Tasks};
 pub use watched::Watched;
@@ -54,4 +56,5 @@ pub struct Runtime {
     pub disk: Disk,
     pub indexes: OrderedIndexFactory,
     pub random: Random,
+    pub reloads: Reloads,
 }

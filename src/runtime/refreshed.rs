@@ -1,4 +1,4 @@
-//! Values that are read again while a node runs, such as files of keys.
+//! Values that are read again while a node runs, such as files of keys: regularly, and on request.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 
 use super::lock::RwLock;
-use super::{Clock, Runtime, ShutdownSignal, Tasks};
+use super::{Clock, Runtime, ShutdownSignal};
 use crate::domain::Instant;
 use crate::reached;
 
@@ -27,6 +27,11 @@ pub trait ValueSource: Send + Sync + 'static {
 
     /// Returns the value that some content stands for.
     fn parse(&self, content: &Self::Content) -> Result<Self::Value, String>;
+
+    /// Refuses content that can be parsed, but must not replace a value that works.
+    fn check_replacement(&self, _content: &Self::Content) -> Result<(), String> {
+        Ok(())
+    }
 }
 
 struct Present<S: ValueSource> {
@@ -58,11 +63,13 @@ impl<S: ValueSource> Refreshed<S> {
         interval: Duration,
         stop: ShutdownSignal,
     ) -> Result<Arc<Self>, String> {
+        // A request that arrives while the source is read may be for newer content.
+        let requests = runtime.reloads.count();
         let content = source.read().await?;
         let value = Arc::new(source.parse(&content)?);
         let present = Present { content: Some(content), value };
         let refreshed = Self::new(name, runtime, source, present);
-        refreshed.follow(&runtime.tasks, interval, interval, stop);
+        refreshed.follow(runtime, requests, interval, interval, stop);
         Ok(refreshed)
     }
 
@@ -77,7 +84,7 @@ impl<S: ValueSource> Refreshed<S> {
     ) -> Arc<Self> {
         let present = Present { content: None, value: Arc::new(value) };
         let refreshed = Self::new(name, runtime, source, present);
-        refreshed.follow(&runtime.tasks, Duration::ZERO, interval, stop);
+        refreshed.follow(runtime, runtime.reloads.count(), Duration::ZERO, interval, stop);
         refreshed
     }
 
@@ -92,23 +99,32 @@ impl<S: ValueSource> Refreshed<S> {
         })
     }
 
+    /// Looks at the source after `first` and then regularly, and for each reload after `requests`.
     fn follow(
         self: &Arc<Self>,
-        tasks: &Tasks,
+        runtime: &Runtime,
+        mut requests: u64,
         first: Duration,
         interval: Duration,
         stop: ShutdownSignal,
     ) {
-        let own = Arc::clone(self);
+        let (own, reloads) = (Arc::clone(self), runtime.reloads.clone());
         let retry = RETRY.min(interval);
         let following = async move {
-            own.clock.sleep(first).await;
+            let mut pause = first;
             loop {
-                let is_good = own.look_after(retry).await;
-                own.clock.sleep(if is_good { interval } else { retry }).await;
+                let is_good = tokio::select! {
+                    biased;
+                    count = reloads.after(requests) => {
+                        requests = count;
+                        own.reload().await
+                    }
+                    () = own.clock.sleep(pause) => own.look_after(retry).await,
+                };
+                pause = if is_good { interval } else { retry };
             }
         };
-        tasks.spawn("refresh", async move {
+        runtime.tasks.spawn("refresh", async move {
             tokio::select! {
                 biased;
                 () = stop.triggered() => {}
@@ -139,6 +155,16 @@ impl<S: ValueSource> Refreshed<S> {
         self.take_over().await
     }
 
+    /// Looks at the source on an operator's request, which also gets a line if nothing has changed.
+    async fn reload(&self) -> bool {
+        let before = self.version();
+        let is_good = self.look_after(Duration::ZERO).await;
+        if is_good && self.version() == before {
+            tracing::info!(source = self.name, "reloaded without a change");
+        }
+        is_good
+    }
+
     async fn take_over(&self) -> bool {
         let looking = async {
             let content = self.source.read().await?;
@@ -146,17 +172,18 @@ impl<S: ValueSource> Refreshed<S> {
                 return Ok(());
             }
             let value = Arc::new(self.source.parse(&content)?);
+            self.source.check_replacement(&content)?;
             *self.present.write() = Present { content: Some(content), value };
             self.version.fetch_add(1, Ordering::Release);
-            tracing::info!("{} changed", self.name);
+            tracing::info!(source = self.name, "reloaded: the new content is in force");
             Ok::<_, String>(())
         };
         if let Err(reason) = looking.await {
             reached!("refresh: a source cannot be used");
             tracing::warn!(
+                source = self.name,
                 reason,
-                "{} cannot be used; what was read before stays in force",
-                self.name
+                "not reloaded: the old content stays in force"
             );
             return false;
         }

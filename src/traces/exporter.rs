@@ -16,14 +16,11 @@ use super::otlp::{
 };
 use super::tracer::{Progress, text};
 use crate::connection::WebAddress;
-use crate::domain::Instant;
 use crate::runtime::{Mailbox, Network, Runtime, ShutdownSignal};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The deadline of a request.
 const LIMIT: Duration = Duration::from_secs(10);
-/// The minimum time between two warnings.
-const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 pub(super) struct Exporter {
     pub(super) runtime: Runtime,
@@ -33,7 +30,6 @@ pub(super) struct Exporter {
     pub(super) progress: Arc<Progress>,
     /// The network to the collector. Prepared again after a failure, because the authorities may have changed.
     pub(super) network: Option<Network>,
-    pub(super) warn_at: Instant,
 }
 
 impl Exporter {
@@ -63,10 +59,7 @@ impl Exporter {
             Err(reason) => {
                 self.network = None;
                 self.progress.count(0, count);
-                if clock.now() >= self.warn_at {
-                    self.warn_at = clock.now() + WARNING_INTERVAL;
-                    tracing::warn!(reason, spans = count, "traces were not sent");
-                }
+                tracing::warn!(reason, spans = count, "traces were not sent");
             }
         }
     }

@@ -80,7 +80,6 @@ impl Tracer {
             instance,
             progress: Arc::clone(&progress),
             network: None,
-            warn_at: Instant::default(),
         };
         runtime.tasks.spawn("trace-exporter", exporter.run(spans, stop));
         Ok(Some(Self(Arc::new(Inner {

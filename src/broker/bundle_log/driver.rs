@@ -77,7 +77,7 @@ impl Driver {
         let log = Arc::clone(&self.log);
         log.until_end(Box::pin(async {
             let Err(error) = self.write_segments(segment).await;
-            tracing::warn!(bundle = %log.bundle, %error, "the log of a bundle is given up");
+            tracing::warn!(bundle = %log.bundle, %error, "bundle log closed; its next use loads it again");
             log.end(&error.to_string());
         }))
         .await;

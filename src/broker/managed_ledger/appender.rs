@@ -43,7 +43,7 @@ pub(in crate::broker) struct Turn {
     pub(in crate::broker) committed: bool,
     /// A step to run; its result must be passed to [`Appender::stepped`].
     pub(in crate::broker) step: Option<Abortable<BoxFuture<'static, RollStep>>>,
-    /// The reason, if another owner took the topic or storage failed permanently. The topic must
+    /// The reason, if another owner took the topic or storage stayed unavailable. The topic must
     /// close.
     pub(in crate::broker) fenced: Option<String>,
 }

@@ -502,7 +502,7 @@ impl Machine {
         self.limit_age(Duration::ZERO, 0);
     }
 
-    /// Ends the log: another owner took it, or storage failed permanently.
+    /// Ends the log: another owner took it, or storage stayed unavailable.
     pub fn fence(&mut self, reason: &str) {
         if self.has_ended() {
             return;

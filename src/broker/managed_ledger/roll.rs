@@ -23,7 +23,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(3);
 pub(in crate::broker) enum RollError {
     #[error("another owner took the topic: {0}")]
     Deposed(String),
-    #[error("storage failed permanently: {0}")]
+    #[error("storage is unavailable: {0}")]
     Storage(String),
     /// No ledger of this priority can be created now. The log continues.
     #[error("{0}")]

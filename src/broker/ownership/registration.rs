@@ -170,6 +170,7 @@ impl Registrar {
                 }
                 Err(MetadataError::SessionExpired) => {
                     reached!("ownership: the broker's session had expired");
+                    tracing::warn!("the broker's metadata session has expired");
                     self.session = None;
                     self.published = None;
                     Duration::ZERO
@@ -216,6 +217,7 @@ impl Registrar {
                 self.restores.check(&self.metadata).await?;
                 let session = self.metadata.open_session(self.time_to_live).await?;
                 self.session = Some(session);
+                tracing::info!("the broker has a new metadata session");
                 session
             }
         };

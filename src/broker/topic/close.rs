@@ -139,7 +139,7 @@ impl TopicTask {
 
     pub(super) fn fenced(&mut self, reason: &str) {
         reached!("topic: fenced");
-        tracing::warn!(topic = %self.shared.name, reason, "topic fenced and closed");
+        tracing::warn!(topic = %self.shared.name, reason, "topic closed; its next use loads it again");
         self.shared.closing.store(true, Ordering::Release);
         if self.closing.is_none() {
             self.close_all_consumers(&CloseReason::TopicMoved);

@@ -138,7 +138,7 @@ impl TopicTask {
                 }
                 Deed::DeleteSubscription(name) => {
                     reached!("topic: subscription expired");
-                    tracing::info!(topic = %self.shared.name, subscription = %name, "unused subscription deleted");
+                    tracing::info!(target: "audit", topic = %self.shared.name, subscription = %name, "unused subscription deleted");
                     self.delete_subscription(&name, false, reply);
                 }
                 Deed::DeleteTopic => self.delete_unused(),
@@ -160,7 +160,7 @@ impl TopicTask {
             || !self.opening.is_empty();
         if !is_used {
             reached!("topic: unused topic deleted");
-            tracing::info!(topic = %self.shared.name, "unused topic deleted");
+            tracing::info!(target: "audit", topic = %self.shared.name, "unused topic deleted");
             let (reply, _) = oneshot::channel();
             self.delete(true, reply);
         }

@@ -8,8 +8,11 @@ use bytes::Bytes;
 use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use x509_parser::prelude::{FromDer, X509Certificate};
 
-use crate::runtime::{Disk, FILES_INTERVAL, Refreshed, Runtime, ShutdownSignal, ValueSource};
+use crate::runtime::{
+    Clock, Disk, FILES_INTERVAL, Refreshed, Runtime, ShutdownSignal, ValueSource,
+};
 
 type Make<T> = Box<dyn Fn(&[Bytes]) -> Result<T, String> + Send + Sync>;
 
@@ -18,6 +21,7 @@ pub(super) struct PemFiles<T> {
     disk: Disk,
     paths: Vec<PathBuf>,
     make: Make<T>,
+    check: Make<()>,
 }
 
 #[async_trait]
@@ -37,18 +41,37 @@ impl<T: Send + Sync + 'static> ValueSource for PemFiles<T> {
     fn parse(&self, contents: &Vec<Bytes>) -> Result<T, String> {
         (self.make)(contents)
     }
+
+    fn check_replacement(&self, contents: &Vec<Bytes>) -> Result<(), String> {
+        (self.check)(contents)
+    }
 }
 
 /// Reads files and follows their changes until the stop. Fails if they cannot be used. `make` gets their
-/// contents in the order of the paths.
+/// contents in the order of the paths. Changed files must also pass `check`.
 pub(super) async fn follow<T: Send + Sync + 'static>(
+    name: &str,
     runtime: &Runtime,
     paths: Vec<PathBuf>,
     make: impl Fn(&[Bytes]) -> Result<T, String> + Send + Sync + 'static,
+    check: impl Fn(&[Bytes]) -> Result<(), String> + Send + Sync + 'static,
     stop: ShutdownSignal,
 ) -> Result<Arc<Refreshed<PemFiles<T>>>, String> {
-    let files = PemFiles { disk: runtime.disk.clone(), paths, make: Box::new(make) };
-    Refreshed::start("certificates", runtime, files, FILES_INTERVAL, stop).await
+    let (make, check) = (Box::new(make), Box::new(check));
+    let files = PemFiles { disk: runtime.disk.clone(), paths, make, check };
+    Refreshed::start(name, runtime, files, FILES_INTERVAL, stop).await
+}
+
+/// Fails if the first certificate in a file has expired or is not valid yet.
+pub(super) fn check_validity(clock: &Clock, file: &[u8]) -> Result<(), String> {
+    let chain = certificates(file)?;
+    let (_, parsed) = X509Certificate::from_der(&chain[0]).map_err(|error| error.to_string())?;
+    let (from, until) = (parsed.validity().not_before, parsed.validity().not_after);
+    let now = i64::try_from(clock.wall().0 / 1000).unwrap_or(i64::MAX);
+    if (from.timestamp()..=until.timestamp()).contains(&now) {
+        return Ok(());
+    }
+    Err(format!("the certificate is only valid from {from} until {until}"))
 }
 
 /// Returns a certificate with its chain, and its key.
@@ -60,7 +83,8 @@ pub(super) fn identity(
     Ok((certificates(certificate)?, key))
 }
 
-fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
+/// Returns the certificates in a file: at least one.
+pub(super) fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(file).collect();
     let found = found.map_err(|error| error.to_string())?;
     if found.is_empty() { Err("no certificate in PEM format".to_owned()) } else { Ok(found) }

@@ -3,10 +3,14 @@
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use rustls::ServerConfig;
+use rustls::client::WebPkiServerVerifier;
+use rustls::client::danger::ServerCertVerifier;
+use rustls::pki_types::{ServerName, UnixTime};
 use serde::{Deserialize, Serialize};
 use tokio_rustls::TlsAcceptor;
 
@@ -14,11 +18,12 @@ use super::by_name::Certificates;
 use super::client::TlsClient;
 use super::files::{self, PemFiles};
 use super::first_byte::{FirstByte, Kind};
+use super::provider;
 use super::server::server_config;
 use super::stream::{Refusals, TlsStream};
 use crate::runtime::{
-    Accepted, ByteStream, Listener, ListenerDriver, Network, NetworkDriver, Refreshed, Runtime,
-    ShutdownSignal,
+    Accepted, ByteStream, Clock, Listener, ListenerDriver, Network, NetworkDriver, Refreshed,
+    Runtime, ShutdownSignal,
 };
 use crate::settings;
 use crate::settings::SettingValue;
@@ -105,13 +110,27 @@ pub async fn node_networks(
         let client = TlsClient::with_certificate(&node_runtime, authorities, certificate, key)?;
         Ok(Configs { server: Arc::new(server), client })
     };
-    let configs = files::follow(runtime, paths, make, stop).await?;
+    let clock = runtime.clock.clone();
+    let check = move |files: &[Bytes]| check_accepted(&clock, &files[0], &files[2]);
+    let configs = files::follow("node certificates", runtime, paths, make, check, stop).await?;
     let encryption = config.encryption;
     let refusals = Refusals::new(runtime.clock.clone());
     let nodes = NodeNetwork { plain, configs, encryption, refusals, has_clients: false };
     let shared = NodeNetwork { has_clients: true, ..nodes.clone() };
     let [nodes, shared] = [nodes, shared].map(|network| Network::new(Arc::new(network)));
     Ok(NodeNetworks { nodes, shared })
+}
+
+/// Fails if nodes that trust these authorities would refuse the certificate.
+fn check_accepted(clock: &Clock, certificate: &[u8], authorities: &[u8]) -> Result<(), String> {
+    let chain = files::certificates(certificate)?;
+    let roots = files::authorities(authorities)?;
+    let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider()).build();
+    let verifier = verifier.map_err(|error| error.to_string())?;
+    let name = ServerName::try_from(NODE_NAME).map_err(|error| error.to_string())?;
+    let now = UnixTime::since_unix_epoch(Duration::from_millis(clock.wall().0));
+    let verified = verifier.verify_server_cert(&chain[0], &chain[1..], &name, &[], now);
+    verified.map(drop).map_err(|error| format!("other nodes would refuse the certificate: {error}"))
 }
 
 #[async_trait]

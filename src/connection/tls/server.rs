@@ -86,7 +86,9 @@ impl TlsServer {
             http2.alpn_protocols = vec![b"h2".to_vec()];
             Ok(Configs { bytes: Arc::new(bytes), http2: Arc::new(http2) })
         };
-        let configs = files::follow(runtime, paths, make, stop).await?;
+        let clock = runtime.clock.clone();
+        let check = move |files: &[Bytes]| files::check_validity(&clock, &files[0]);
+        let configs = files::follow("TLS certificates", runtime, paths, make, check, stop).await?;
         Ok(Arc::new(Self { configs, refusals: Refusals::new(runtime.clock.clone()) }))
     }
 

@@ -100,6 +100,11 @@ impl NodeProcess {
         self.signal(ChildSignal::Stop);
     }
 
+    /// Requests a reload of certificates and keys.
+    pub fn ask_to_reload(&mut self) {
+        self.signal(ChildSignal::Reload);
+    }
+
     /// Suspends the process with SIGSTOP.
     pub fn pause(&mut self) {
         self.signal(ChildSignal::Pause);

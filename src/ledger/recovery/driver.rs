@@ -106,7 +106,7 @@ impl Recoverer {
             Claim::Claimed(claimed) => claimed,
         };
         let LedgerRecord { purpose, fragments, .. } = &claimed.record;
-        tracing::info!(%ledger, %purpose, fragments = fragments.len(), "recovery begins");
+        tracing::debug!(%ledger, %purpose, fragments = fragments.len(), "recovery begins");
         let restored = self.records.restored().await?;
         let is_restored = restored.is_some_and(|one| one.covers(LEDGER_IDS, ledger.counted()));
         if is_restored {

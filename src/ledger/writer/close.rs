@@ -50,12 +50,12 @@ pub(super) async fn close_record(
                     return Ok(closed);
                 }
                 reached!("ledger writer: closed elsewhere");
-                tracing::info!(%ledger, own = %last_entry, last_entry = %stored, "another client closed the ledger");
+                tracing::debug!(%ledger, own = %last_entry, last_entry = %stored, "another client closed the ledger");
                 return Err(CloseError::ClosedElsewhere { last_entry: stored });
             }
             LedgerState::InRecovery => {
                 reached!("ledger writer: close found recovery");
-                tracing::info!(%ledger, %last_entry, "cannot close the ledger: another client recovers it");
+                tracing::debug!(%ledger, %last_entry, "cannot close the ledger: another client recovers it");
                 return Err(CloseError::InRecovery);
             }
             LedgerState::Open => {}

@@ -356,7 +356,7 @@ impl Driver {
             WriterEnd::Closed => {
                 tracing::debug!(%ledger, %last_add_confirmed, %reason, "the writer ended");
             }
-            _ => tracing::info!(%ledger, %last_add_confirmed, %reason, "the writer ended"),
+            _ => tracing::debug!(%ledger, %last_add_confirmed, %reason, "the writer ended"),
         }
         self.events.ended(self.ledger, self.machine.confirmed(), reason);
     }
@@ -380,9 +380,9 @@ impl Driver {
                 let ensemble = Listed(ensemble);
                 tracing::info!(%ledger, %ensemble, "the ensemble was changed");
             }
-            ChangeOutcome::NotDone => tracing::info!(%ledger, "the ensemble was not changed"),
+            ChangeOutcome::NotDone => tracing::debug!(%ledger, "the ensemble was not changed"),
             ChangeOutcome::Deposed => {
-                tracing::info!(%ledger, "the ensemble was not changed: the writer is deposed")
+                tracing::debug!(%ledger, "the ensemble was not changed: the writer is deposed")
             }
         }
     }

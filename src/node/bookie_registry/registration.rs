@@ -178,6 +178,7 @@ impl Registrar {
                 Ok(false) => beat.min(Duration::from_millis(200)),
                 Err(MetadataError::SessionExpired) => {
                     reached!("registry: the bookie's session had expired");
+                    tracing::warn!("the bookie's metadata session has expired");
                     self.session = None;
                     self.published = None;
                     Duration::ZERO
@@ -224,6 +225,7 @@ impl Registrar {
             None => {
                 let session = self.metadata.open_session(self.config.time_to_live).await?;
                 self.session = Some(session);
+                tracing::info!("the bookie has a new metadata session");
                 session
             }
         };

@@ -259,6 +259,7 @@ pub(crate) fn interleave<F: Future<Output = ()> + 'static>(
             disk: Disk::new(Arc::new(Files::default())),
             indexes: Arc::new(Indexes::default()),
             network: Network::new(Arc::new(Streams::default())),
+            reloads: Default::default(),
         }));
         shuttle::future::block_on(test());
         RUNTIME.set(None);

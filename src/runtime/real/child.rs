@@ -16,6 +16,8 @@ const LINES_MAX: usize = 64;
 pub enum ChildSignal {
     /// SIGTERM: stops in order.
     Stop,
+    /// SIGHUP: reloads certificates and keys.
+    Reload,
     /// SIGKILL: ends immediately.
     Kill,
     /// SIGSTOP: suspends all threads.
@@ -90,6 +92,7 @@ impl ChildProcess {
         }
         let signal = match signal {
             ChildSignal::Stop => Signal::TERM,
+            ChildSignal::Reload => Signal::HUP,
             ChildSignal::Kill => Signal::KILL,
             ChildSignal::Pause => Signal::STOP,
             ChildSignal::Resume => Signal::CONT,

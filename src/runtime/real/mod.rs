@@ -20,11 +20,11 @@ mod system;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Clock, Disk, Network, OrderedIndexFactory, Random, Runtime, Tasks};
+use super::{Clock, Disk, Network, OrderedIndexFactory, Random, Reloads, Runtime, Tasks};
 
 pub use child::{ChildProcess, ChildSignal, end_with_parent, free_port, free_ports, own_process};
 pub use connection_owner::connection_owner;
-pub use process::{ProcessSignals, run};
+pub use process::{ProcessSignals, ReloadSignal, run};
 pub use service_manager::{ServiceState, notify_service_manager};
 
 /// Returns the production indexes. An index whose opening makes no progress for `patience` fails to
@@ -43,5 +43,6 @@ pub fn runtime() -> Runtime {
         disk: Disk::new(Arc::new(disk::FileSystem)),
         indexes: indexes(index::PATIENCE),
         random: Random::new(Arc::new(system::SystemRandom::new())),
+        reloads: Reloads::default(),
     }
 }

@@ -39,3 +39,18 @@ impl ProcessSignals {
         }
     }
 }
+
+/// SIGHUP, by which operators ask a node to reload certificates and keys.
+pub struct ReloadSignal(Signal);
+
+impl ReloadSignal {
+    /// Replaces the default action, which ends the process, for the rest of its life.
+    pub fn take() -> std::io::Result<Self> {
+        signal(SignalKind::hangup()).map(Self)
+    }
+
+    /// Completes when the signal has arrived since the last call.
+    pub async fn received(&mut self) {
+        self.0.recv().await;
+    }
+}

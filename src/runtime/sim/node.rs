@@ -120,6 +120,7 @@ impl SimNode {
             disk: Disk::new(Arc::new(disk)),
             indexes: Arc::new(indexes),
             random: Random::new(Arc::new(random)),
+            reloads: Default::default(),
         };
         self.state.life.lock().runtime = Some(runtime.clone());
         shared.unblock();
