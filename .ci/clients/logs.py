@@ -17,10 +17,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pulsar
 
-from drill_cluster import Seawall
+from drill_cluster import TOPIC_PATH, Seawall
 from drills import isolated, prepare_machine
 from kafka_kit import PATIENCE, until
-from secured import pulsar_url
+from secured import admin_url, pulsar_url
 from three_nodes import QUIET
 
 FAULT_SECONDS = 20
@@ -50,20 +50,20 @@ def publish(cluster, topics):
         while True:
             for producer in producers:
                 producer.send_async(b"message", lambda *_: None)
-                time.sleep(0.005)
+                time.sleep(max(0.005, 2 / topics))
 
     threading.Thread(target=run, daemon=True).start()
 
 
 def check_fault(cluster, fault, topics):
-    victim = cluster.leader()
+    victim = cluster.choose_victim([f"t{number}" for number in range(20)], leads=True)
     others = cluster.others(victim)
     began, starts = time.monotonic(), {node: len(node.log.read_text()) for node in cluster.nodes}
     log = lambda nodes: "".join(node.log.read_text()[starts[node]:] for node in nodes)
 
     def expect(nodes, messages):
         missing = lambda: [words for words in messages if words not in log(nodes)]
-        until(lambda: not missing(), lambda: f"{fault}: no line {missing()} in\n{log(nodes)}", pause=0.5)
+        until(lambda: not missing(), lambda: f"{fault}: no line {missing()} in\n{log(nodes)}", PATIENCE + topics, pause=0.5)
 
     if fault == "SIGSTOP":
         victim.process.send_signal(signal.SIGSTOP)
@@ -72,6 +72,9 @@ def check_fault(cluster, fault, topics):
         for node in others:
             node.firewall(f"ip saddr {victim.host} drop")
     time.sleep(FAULT_SECONDS)
+    # Bundles move on a lookup, for which the client would wait until its connection times out.
+    for number in range(20):
+        cluster.security.request(f"{admin_url(others[0].host)}/lookup/v2/topic/{TOPIC_PATH}/t{number}", timeout=PATIENCE)
     expect(others, OTHERS_DURING)
     expect([victim], OWN[fault][0])
     victim.process.send_signal(signal.SIGCONT)

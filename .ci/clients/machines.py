@@ -77,7 +77,7 @@ class Machine:
         serves = variables.pop("SERVES", "standalone").split()
         log, out = open(self.folder / "log", "ab"), open(self.folder / "out", "wb")
         command = [self.program, *serves, "--config", used]
-        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=out, stderr=log, start_new_session=True,
+        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=out, stderr=log, preexec_fn=os.setpgrp,
                                    env=without_login() | variables, cwd=self.folder)
         (self.folder / "pid").write_text(str(process.pid))
         deadline = time.monotonic() + START_SECONDS
