@@ -152,11 +152,12 @@ impl BundleLog {
         }
         let loading = LogRecord::load(&self.services.metadata, &self.bundle);
         let found = self.services.runtime.clock.timeout(RECORD_LIMIT, loading).await;
-        let is_owned = match found.map_err(|late| ManagedLedgerError::Metadata(late.to_string())) {
+        let is_owned = match found {
             Ok(Ok(found)) => found.is_some_and(|(record, _)| record.owner == Some(self.owner)),
             // Whoever fenced the segment, no other can begin without metadata.
             _ if proof == FenceCheck::Fenced => false,
-            Ok(Err(error)) | Err(error) => return Err(error),
+            Ok(Err(error)) => return Err(error.into()),
+            Err(late) => return Err(ManagedLedgerError::Metadata(late.to_string())),
         };
         if !is_owned {
             reached!("bundle log: its record names another owner");
