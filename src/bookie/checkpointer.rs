@@ -71,6 +71,8 @@ pub(super) struct Checkpointer {
     /// The runs that compaction has found damaged, by log, ledger, first entry and end, each with the time
     /// of its next attempt.
     damaged: BTreeMap<(u64, LedgerId, EntryId, EntryId), Instant>,
+    /// The entry logs whose files are longer than their valid length, because a truncation failed.
+    untruncated: BTreeSet<u64>,
 }
 
 impl Checkpointer {
@@ -94,6 +96,7 @@ impl Checkpointer {
             is_half_stored,
             index_unflushed,
             damaged: BTreeMap::new(),
+            untruncated: BTreeSet::new(),
         }
     }
 
@@ -170,7 +173,15 @@ impl Checkpointer {
             // Copies must leave the space that checkpoints need to free any. Those of a file with
             // much garbage may go further, because they free more than they take.
             let bytes = shared.index.log_use(log).bytes;
-            let share = if bytes < config.journal_file_bytes / 4 * 3 { 2 } else { 1 };
+            let is_sparse = bytes < config.journal_file_bytes / 4 * 3;
+            // If the journal's disk is full too, a deletion frees space only through this copy.
+            let is_urgent = JournalFileId::of_log(log)
+                .is_some_and(|id| shared.spaces.of_journal(id.journal).is_full());
+            let share = match (is_sparse, is_urgent) {
+                (true, true) => reclaim::STEP_PART,
+                (true, false) => 2,
+                (false, _) => 1,
+            };
             if shared.spaces.free_bytes() < config.free_space_low_bytes / share + copied + bytes {
                 continue;
             }
@@ -377,6 +388,11 @@ impl Checkpointer {
     /// and those with little garbage, and needs only a little free space itself.
     async fn reclaim(&mut self, stop: &ShutdownSignal) -> Result<(), CheckpointError> {
         let shared = Arc::clone(&self.shared);
+        for log in self.untruncated.clone() {
+            if let Err(error) = self.truncate(log).await {
+                tracing::warn!(%error, "an entry log was not truncated; will retry");
+            }
+        }
         let used = |(log, extent): (&u64, &u64)| (*log, *extent, shared.index.log_use(*log).bytes);
         let logs = self.writer.extents().iter().map(used);
         let is_full = shared.spaces.bookie().is_full();
@@ -400,8 +416,7 @@ impl Checkpointer {
         Ok(())
     }
 
-    /// Compacts a closed log in steps: copies its last runs, and truncates it before them. The checkpoint
-    /// file has the new length first: after a crash in between, the next start truncates the log.
+    /// Compacts a closed log in steps: copies its last runs, and truncates it before them.
     async fn compact_from_end(
         &mut self,
         log: u64,
@@ -419,8 +434,8 @@ impl Checkpointer {
             if self.writer.shorten(log, end) {
                 reached!("bookie: entry log truncated");
                 invariant!(!self.index_unflushed, "the index on disk may refer beyond the new end");
-                self.replace_file(self.last.clone()).await?;
-                shared.logs.open(log).await?.set_length(end).await?;
+                self.untruncated.insert(log);
+                self.truncate(log).await?;
             }
             shared.note_free_space().await;
             let step = reclaim::take_step(&mut runs, shared.spaces.free_bytes(), low);
@@ -429,6 +444,19 @@ impl Checkpointer {
             }
             self.copy(log, step, false).await?;
         }
+        Ok(())
+    }
+
+    /// Truncates a shortened log, unless it was removed. The checkpoint file has the new length first: after
+    /// a crash in between, the next start truncates the log.
+    async fn truncate(&mut self, log: u64) -> Result<(), CheckpointError> {
+        let shared = Arc::clone(&self.shared);
+        let extent = self.writer.extents().get(&log).copied();
+        if let Some(end) = extent {
+            self.replace_file(self.last.clone()).await?;
+            shared.logs.open(log).await?.set_length(end).await?;
+        }
+        self.untruncated.remove(&log);
         Ok(())
     }
 

@@ -10,7 +10,7 @@ const GARBAGE_PERCENT_FULL: u64 = 5;
 const GARBAGE_PART_MIN: u64 = 256;
 const GARBAGE_BYTES_ENOUGH: u64 = MEBIBYTE;
 /// One step copies this part of `free_space_low_bytes`, and leaves as much free.
-const STEP_PART: u64 = 16;
+pub(super) const STEP_PART: u64 = 16;
 const STEP_BYTES_MAX: u64 = 32 * MEBIBYTE;
 
 /// Returns the logs to compact, the one with the largest share of garbage first. Each of `logs` is an id, a

@@ -213,6 +213,10 @@ pub trait ProducerSink: Send + Sync {
     fn waiting(&self, _name: &str) {}
     /// Receives outcomes, in publishing order.
     fn published(&self, outcomes: Vec<PublishOutcome>);
+    /// Returns whether the client gets no outcome after the first failure. Then no later entry is stored.
+    fn stops_at_failure(&self) -> bool {
+        false
+    }
     /// The broker closed the producer. No call follows.
     fn closed(&self, reason: CloseReason);
 }

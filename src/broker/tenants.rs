@@ -265,7 +265,7 @@ impl Broker {
         if !self.topics(name).await?.is_empty() {
             return Err(in_use());
         }
-        // `public/default` always exists, so it keeps its bundles.
+        // `public/default` always exists, so it keeps its bundles and its schemas.
         if *name != NamespaceName::public_default() {
             self.ownership.namespaces.delete(name, version).await?;
             // A topic created at the same time keeps its namespace.
@@ -274,10 +274,26 @@ impl Broker {
                 return Err(in_use());
             }
             depose_owners(&self.metadata, name).await?;
+            self.purge_schemas(name).await?;
         }
-        self.schemas().purge_namespace(name).await?;
         self.change_access(AccessKey::Acls(Some(name)), &mut |record| record.acls.clear()).await?;
         self.policies.delete(&PolicyLevel::Namespace(name.clone())).await
+    }
+
+    /// Removes the schemas that are left in a deleted namespace. Stops if the namespace is created again,
+    /// because its new topics may use them.
+    async fn purge_schemas(&self, name: &NamespaceName) -> Result<(), BrokerError> {
+        let schemas = self.schemas();
+        for topic in schemas.topics(name).await? {
+            match self.ownership.namespaces.read(name).await {
+                Err(BrokerError::NamespaceNotFound(_)) => {}
+                Err(error) => return Err(error),
+                Ok(_) => break,
+            }
+            let deletion = schemas.delete_all(&topic).await?;
+            schemas.forget_below(&topic, deletion).await?;
+        }
+        Ok(())
     }
 
     /// Returns the policies set on a namespace or topic itself. Fails if it does not exist.

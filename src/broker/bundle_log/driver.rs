@@ -15,7 +15,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::checkpoint::checkpoint;
-use super::format::{Change, to_entries};
+use super::format::{Change, ENTRY_WEIGHT, to_entries};
 use super::log::{BundleLog, Request, Waiter};
 use super::pipeline::Pipeline;
 use super::record::{self, LogRecord};
@@ -38,6 +38,10 @@ const CHECKPOINT_FACTOR: u64 = 8;
 /// A segment that is older than a `trim_interval` ends at this part of its room. So the takeover of a log
 /// that is not busy replays little.
 const AGED_PART: u64 = 8;
+/// While bookies are full, a segment ends after changes of topics of this many times the size of its
+/// checkpoint. Most of them are soon garbage in the reserve, and the last segment is never collected.
+const RESERVE_FACTOR: u64 = 4;
+const RESERVE_ROOM_MIN: u64 = 256 << 10;
 
 pub(super) struct Driver {
     log: Arc<BundleLog>,
@@ -47,6 +51,8 @@ pub(super) struct Driver {
     expect: Expect,
     /// The weight that the segment takes before it is full.
     room: u64,
+    /// The weight of changes of topics that the segment takes while bookies are full.
+    reserve_room: u64,
     /// An empty ledger for the next segment.
     next: Option<Segment>,
     failures: u32,
@@ -66,6 +72,7 @@ impl Driver {
             pipeline: Pipeline::new(),
             expect,
             room: 0,
+            reserve_room: 0,
             next: None,
             failures: 0,
             space: Space::Enough,
@@ -156,7 +163,7 @@ impl Driver {
                 return Ok(());
             }
             let is_full = self.room <= if is_aged { aged_room } else { 0 };
-            let wants_next = is_full && self.next.is_none();
+            let wants_next = (is_full || self.reserve_room == 0) && self.next.is_none();
             tokio::select! {
                 biased;
                 next = &mut creating, if wants_next => self.next = Some(next),
@@ -204,6 +211,10 @@ impl Driver {
         while let Some((change, Waiter { holder, reply, .. })) = self.pipeline.take(stored) {
             if let Some(change) = change {
                 self.failures = 0;
+                if self.space.is_full() && holder.is_some() {
+                    let weight = change.bytes() as u64 + ENTRY_WEIGHT;
+                    self.reserve_room = self.reserve_room.saturating_sub(weight);
+                }
                 let has_effect = self.log.table.lock().apply(&change);
                 // Only a copy may come too late.
                 let bundle = &self.log.bundle;
@@ -274,6 +285,7 @@ impl Driver {
         *writer.lock() = Some(Arc::clone(&segment.writer));
         self.pipeline.continue_at(EntryId(entries.len() as i64));
         self.room = config.segment_weight.max(CHECKPOINT_FACTOR * bytes);
+        self.reserve_room = RESERVE_ROOM_MIN.max(RESERVE_FACTOR * bytes);
         self.follow_space(&segment);
         Ok(segment)
     }

@@ -144,8 +144,13 @@ pub(super) async fn collect_garbage(log: Arc<BundleLog>, is_heir: bool) {
     log.until_end(Box::pin(async {
         loop {
             let is_full = collector.pause().await;
-            let turn = if is_full { Some(log.services.copying.lock().await) } else { None };
-            let has_copied = collector.copy().await;
+            let needs_turn = is_full && !collector.plan().is_empty();
+            if needs_turn {
+                // Deletions do not wait for the copies of other logs.
+                collector.delete().await;
+            }
+            let turn = if needs_turn { Some(log.services.copying.lock().await) } else { None };
+            let has_copied = (needs_turn || !is_full) && collector.copy().await;
             collector.settle().await;
             collector.delete().await;
             if turn.is_some() && has_copied {

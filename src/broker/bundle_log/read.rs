@@ -1,4 +1,7 @@
 //! Reads what the table points to. Each entry names what it holds, and every read compares that.
+//!
+//! Urgent collection deletes a segment right after copying from it. So a read that fails is repeated once if
+//! the table has other places by then.
 
 use std::sync::Arc;
 
@@ -78,9 +81,19 @@ impl BundleLog {
         &self,
         topic: &str,
     ) -> Result<Option<Bytes>, ManagedLedgerError> {
+        let Some(place) = self.place_of_record(topic) else { return Ok(None) };
+        let read = self.read_content(topic, place).await;
+        if read.is_err()
+            && let Some(moved) = self.place_of_record(topic).filter(|moved| *moved != place)
+        {
+            return self.read_content(topic, moved).await.map(Some);
+        }
+        read.map(Some)
+    }
+
+    fn place_of_record(&self, topic: &str) -> Option<Place> {
         let row = self.table.lock().rows.get(topic);
-        let Some(place) = row.and_then(|row| row.record) else { return Ok(None) };
-        self.read_content(topic, place).await.map(Some)
+        row.and_then(|row| row.record)
     }
 
     /// Returns the payloads of runs of a virtual ledger, in order.

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
-use super::format::{Change, Record, Row, Sleep, Value};
+use super::format::{Change, Place, Record, Row, Sleep, Value};
 use super::log::{BundleLog, Holder};
 use super::wakefulness::Wakefulness;
 use crate::broker::managed_ledger::ManagedLedgerError;
@@ -119,10 +119,26 @@ impl Share {
         &self,
         name: &str,
     ) -> Result<Vec<Bytes>, ManagedLedgerError> {
+        let places = self.places_of(name);
+        let read = self.read_parts(&places).await;
+        if read.is_err() {
+            let moved = self.places_of(name);
+            if !moved.is_empty() && moved != places {
+                return self.read_parts(&moved).await;
+            }
+        }
+        read
+    }
+
+    fn places_of(&self, name: &str) -> Vec<Place> {
         let found = self.row().values.into_iter().find(|value| value.name == name);
+        found.unwrap_or_default().parts
+    }
+
+    async fn read_parts(&self, places: &[Place]) -> Result<Vec<Bytes>, ManagedLedgerError> {
         let mut parts = Vec::new();
-        for place in found.unwrap_or_default().parts {
-            parts.push(self.log.read_content(&self.topic, place).await?);
+        for place in places {
+            parts.push(self.log.read_content(&self.topic, *place).await?);
         }
         Ok(parts)
     }

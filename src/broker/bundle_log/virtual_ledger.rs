@@ -130,17 +130,36 @@ impl Share {
     ) -> Result<Vec<Bytes>, ManagedLedgerError> {
         let missing = || failed(format!("ledger {ledger} has no entry {first}"));
         let from = u32::try_from(first.0).map_err(|_| missing())?;
+        let spans = self.spans(ledger, from, entries_max, bytes_max)?;
+        let mut start = spans.first().ok_or_else(missing)?.0.start;
+        let mut read = self.log.read_runs(ledger.0, spans.clone()).await;
+        if read.is_err() {
+            let moved = self.spans(ledger, from, entries_max, bytes_max)?;
+            if !moved.starts_with(&spans) {
+                start = moved.first().ok_or_else(missing)?.0.start;
+                read = self.log.read_runs(ledger.0, moved).await;
+            }
+        }
+        let skipped = from - start;
+        Ok(read?.into_iter().skip(skipped as usize).take(entries_max as usize).collect())
+    }
+
+    /// Returns the runs that one read takes.
+    fn spans(
+        &self,
+        ledger: LedgerId,
+        from: u32,
+        entries_max: u32,
+        bytes_max: u32,
+    ) -> Result<Vec<Span>, ManagedLedgerError> {
         let mut room = bytes_max.max(1);
         let is_wanted = |(numbers, place): &Span| {
             let has_room = room > 0;
             room = room.saturating_sub(place.bytes);
             has_room && numbers.start < from.saturating_add(entries_max)
         };
-        let spans: Vec<Span> = self.with_runs(ledger, |runs| {
+        self.with_runs(ledger, |runs| {
             runs.spans_from(from).take(READ_RUNS_MAX).take_while(is_wanted).collect()
-        })?;
-        let skipped = from - spans.first().ok_or_else(missing)?.0.start;
-        let payloads = self.log.read_runs(ledger.0, spans).await?;
-        Ok(payloads.into_iter().skip(skipped as usize).take(entries_max as usize).collect())
+        })
     }
 }

@@ -14,7 +14,7 @@ use super::read::{self, StoredEntry};
 use super::shared::{LedgerEvent, Shared};
 use super::trim;
 use crate::broker::topic_state::StateName;
-use crate::domain::{Instant, WallTime};
+use crate::domain::{Instant, Priority, WallTime};
 use crate::reached;
 
 /// The bounds and the fencing token of a stream.
@@ -139,7 +139,18 @@ impl NumberedLog {
     /// Raises the fencing token. After it returns, no entry appended with a lower token can be
     /// committed by any broker; entries committed earlier are below the returned number.
     pub async fn raise_token(&self, token: u64) -> Result<u64, NumberedError> {
+        // In the log of a bundle each change takes space, and a client can repeat this one without limit.
+        let context = &self.shared.context;
+        let reserve = match self.shared.share() {
+            Some(_) => context.ledgers.check_space(context.config.quorum, Priority::High),
+            None => Ok(()),
+        };
         let raise = |state: &mut StreamState| {
+            if let Err(full) = reserve
+                && token > state.token
+            {
+                return Err(NumberedError::Ledger(ManagedLedgerError::Full(full)));
+            }
             if token < state.token {
                 return Err(NumberedError::StaleToken { current: state.token });
             }

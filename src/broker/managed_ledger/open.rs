@@ -100,6 +100,7 @@ pub(super) async fn open_in(
             readers: Mutex::new(VecDeque::new()),
             read_ahead: Mutex::default(),
             compaction: Mutex::default(),
+            trimmed: Mutex::new(Vec::new()),
             events,
         });
         let cursors = recover_cursors(&shared.cursor_context(), &shared.state).await?;

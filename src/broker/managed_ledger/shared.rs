@@ -85,6 +85,8 @@ pub(super) struct Shared {
     pub(super) readers: Mutex<VecDeque<(LedgerId, Arc<AnyReader>)>>,
     pub(super) read_ahead: Mutex<Sparse<ReadAhead>>,
     pub(super) compaction: Mutex<Sparse<Compaction>>,
+    /// Ledgers that were trimmed from the chain, but that the record may still list because its write failed.
+    pub(super) trimmed: Mutex<Vec<LedgerId>>,
     pub(super) events: Arc<dyn LedgerEvents>,
 }
 

@@ -10,7 +10,7 @@ use super::error::ManagedLedgerError;
 use super::shared::Shared;
 use crate::broker::cursor::Cursor;
 use crate::broker::policies::{Policies, PolicyLevel, Retention};
-use crate::domain::{Position, TopicName};
+use crate::domain::{LedgerId, Position, TopicName};
 use crate::{in_state, reached};
 
 /// The reasons to keep entries that every stored cursor has acknowledged.
@@ -83,6 +83,7 @@ async fn keeping(shared: &Shared) -> Result<Option<Keeping>, ManagedLedgerError>
 /// keep. `truncates` ignores retention and compaction.
 pub(super) async fn trim(shared: &Shared, truncates: bool) -> Result<(), ManagedLedgerError> {
     let _state = in_state!("managed ledger: trim");
+    finish_earlier(shared).await?;
     let keeping = match truncates {
         true => Some(Keeping::default()),
         false => keeping(shared).await?,
@@ -117,14 +118,41 @@ pub(super) async fn trim(shared: &Shared, truncates: bool) -> Result<(), Managed
     match shared.record.write(&mut held, &chain).await {
         Ok(()) => {}
         Err(CasError::Conflict) => return Err(ManagedLedgerError::Fenced),
-        // The next record written omits these ledgers too; their data stays behind as orphans.
-        Err(CasError::Unknown(error)) => return Err(ManagedLedgerError::Metadata(error)),
+        Err(CasError::Unknown(error)) => {
+            shared.trimmed.lock().extend(dropped);
+            return Err(ManagedLedgerError::Metadata(error));
+        }
     }
     drop(held);
+    delete(shared, &dropped).await;
+    Ok(())
+}
+
+/// Writes the record again after a trim that failed to, and deletes the ledgers of that trim.
+async fn finish_earlier(shared: &Shared) -> Result<(), ManagedLedgerError> {
+    if shared.trimmed.lock().is_empty() {
+        return Ok(());
+    }
+    let mut record = shared.record.lock().await;
+    if shared.record.is_closed() {
+        return Err(ManagedLedgerError::Fenced);
+    }
+    let chain = shared.chain.lock().clone();
+    shared.record.write(&mut record, &chain).await.map_err(|error| match error {
+        CasError::Conflict => ManagedLedgerError::Fenced,
+        CasError::Unknown(reason) => ManagedLedgerError::Metadata(reason),
+    })?;
+    let dropped = std::mem::take(&mut *shared.trimmed.lock());
+    drop(record);
+    delete(shared, &dropped).await;
+    Ok(())
+}
+
+/// Deletes ledgers that the record no longer lists.
+async fn delete(shared: &Shared, dropped: &[LedgerId]) {
     shared.readers.lock().retain(|(id, _)| !dropped.contains(id));
     if let Some(read_ahead) = shared.read_ahead.lock().used() {
-        read_ahead.forget(&dropped);
+        read_ahead.forget(dropped);
     }
-    shared.delete_ledgers(&dropped).await;
-    Ok(())
+    shared.delete_ledgers(dropped).await;
 }

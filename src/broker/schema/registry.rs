@@ -183,20 +183,18 @@ impl SchemaRegistry {
         Ok(deletion.map(|(version, _)| *version))
     }
 
-    /// Removes the schemas that are left in a namespace without topics.
-    pub async fn purge_namespace(&self, namespace: &NamespaceName) -> Result<(), BrokerError> {
+    /// Returns the topics of a namespace that have stored versions. The topics need not exist.
+    pub async fn topics(&self, namespace: &NamespaceName) -> Result<Vec<TopicName>, BrokerError> {
+        let mut topics: Vec<TopicName> = Vec::new();
         for domain in Domain::ALL {
             let prefix = format!("{VERSIONS_PREFIX}{}://{namespace}/", domain.as_str());
-            let (mut pages, mut last) = (Pages::new(&self.metadata, &prefix), None);
+            let mut pages = Pages::new(&self.metadata, &prefix);
             while let Some(page) = pages.next().await? {
-                for topic in page.iter().filter_map(|(key, _)| topic_of_version(key)) {
-                    if last.replace(topic.clone()).as_ref() != Some(&topic) {
-                        self.forget_below(&topic, self.delete_all(&topic).await?).await?;
-                    }
-                }
+                topics.extend(page.iter().filter_map(|(key, _)| topic_of_version(key)));
             }
         }
-        Ok(())
+        topics.dedup();
+        Ok(topics)
     }
 
     /// Removes the versions below `end`, which no message carries any more. The version `end` stays,

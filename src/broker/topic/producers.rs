@@ -55,7 +55,7 @@ pub(super) struct ConnectedProducer {
     pub(super) inward: Meter,
     /// Outcomes to send at the end of this turn.
     pub(super) outbox: Vec<PublishOutcome>,
-    /// Broken off once an entry is refused on a topic with deduplication.
+    /// Broken off once an entry is refused, if the topic has deduplication or the sink stops at a failure.
     pub(super) session: AppendSession,
 }
 

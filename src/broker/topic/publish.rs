@@ -65,7 +65,7 @@ impl TopicTask {
     fn take_entries(
         &mut self,
         key: ProducerKey,
-        entries: Vec<Publish>,
+        mut entries: Vec<Publish>,
         admitted: bool,
         broken_rule: Option<PublishError>,
     ) {
@@ -89,6 +89,11 @@ impl TopicTask {
             broken_rule
         };
         let Some(deduplication) = &mut self.deduplication else {
+            if producer.sink.stops_at_failure() {
+                for publish in &mut entries {
+                    publish.terms.session = Some(producer.session.clone());
+                }
+            }
             let entry = |publish| NewEntry { producer: key, publish, refused: refused.clone() };
             self.admit_entries(entries.into_iter().map(entry));
             return;

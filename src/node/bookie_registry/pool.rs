@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -32,6 +33,8 @@ pub struct RegisteredBookies {
     config: RemoteBookieConfig,
     local: Option<(BookieId, Arc<dyn BookieClient>)>,
     known: Watched<BTreeMap<BookieId, Known>>,
+    /// True if a known bookie is full. Every append asks, so this is read without the lock.
+    has_full: AtomicBool,
 }
 
 struct Known {
@@ -51,8 +54,13 @@ impl RegisteredBookies {
         config: RemoteBookieConfig,
         stop: ShutdownSignal,
     ) -> Arc<Self> {
-        let bookies =
-            Arc::new(Self { runtime: runtime.clone(), config, local, known: Watched::default() });
+        let bookies = Arc::new(Self {
+            runtime: runtime.clone(),
+            config,
+            local,
+            known: Watched::default(),
+            has_full: AtomicBool::new(false),
+        });
         let watcher = Arc::clone(&bookies);
         runtime.tasks.spawn("bookie pool", async move {
             tokio::select! {
@@ -118,14 +126,21 @@ impl RegisteredBookies {
             match follower.next().await {
                 Followed::Changes(events) => self.known.update(|known| {
                     events.into_iter().for_each(|event| self.take(known, event));
+                    self.note_full(known);
                 }),
                 Followed::Present(keys) => self.known.update(|known| {
                     let is_gone = |id: &BookieId| !keys.contains(&BookieRecord::key(*id));
                     let gone: Vec<BookieId> = known.keys().copied().filter(is_gone).collect();
                     gone.into_iter().for_each(|id| remove(known, id));
+                    self.note_full(known);
                 }),
             }
         }
+    }
+
+    fn note_full(&self, known: &BTreeMap<BookieId, Known>) {
+        let has_full = known.values().any(|one| one.record.space.is_full());
+        self.has_full.store(has_full, Ordering::Relaxed);
     }
 
     fn take(&self, known: &mut BTreeMap<BookieId, Known>, event: WatchEvent) {
@@ -193,6 +208,9 @@ impl BookiePool for RegisteredBookies {
     }
 
     fn full(&self) -> Vec<(BookieId, Space)> {
+        if !self.has_full.load(Ordering::Relaxed) {
+            return Vec::new();
+        }
         self.known.read(|known| {
             let records = known.iter().map(|(id, known)| (*id, &known.record));
             let full = records.filter(|(_, record)| record.space.is_full() && !record.draining);

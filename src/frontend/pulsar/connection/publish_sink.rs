@@ -311,6 +311,10 @@ impl ProducerSink for PublishSink {
         }
     }
 
+    fn stops_at_failure(&self) -> bool {
+        true
+    }
+
     fn closed(&self, _reason: CloseReason) {
         self.close(&mut self.state());
         self.forget();
