@@ -184,6 +184,8 @@ fn a_copy_adapts_to_a_small_journal_queue() {
             stage.client(publishing).await;
             let (before, machine) = (id_of(&stage, "bookie-1"), stage.machine("bookie-1"));
             assert!(machine.crash() && machine.wipe_disk());
+            stage.wait_until_served().await;
+            assert!(machine.set_disk(|disk| disk.slowness = 40));
             let compared = repaired_without(&mut stage, Some(before)).await;
             assert!(compared >= 3 * 400, "only {compared} copies");
         },
