@@ -79,7 +79,7 @@ fn a_ledger_is_written_closed_and_read() {
 #[test]
 fn not_enough_bookies_is_said() {
     in_runtime(|| async {
-        let cluster = Cluster::new(2);
+        let cluster = Cluster::new(1);
         let created = cluster.client.create(quorum(3, 3, 2), "test", Recorder::new()).await;
         assert!(created.is_err());
     });

@@ -1,6 +1,6 @@
 //! The coverage marks of serving while a node is away; see `mark_list.rs`.
 
-use super::mark_list::{ListedMark, scenario};
+use super::listed_mark::{ListedMark, scenario};
 
 /// Sorted by name.
 pub(super) const AVAILABILITY_MARKS: &[ListedMark] = &[

@@ -1,6 +1,6 @@
 //! The coverage marks of the logs of bundles, and of splits and merges; see `mark_list.rs`.
 
-use super::mark_list::{ListedMark, seeds, unit};
+use super::listed_mark::{ListedMark, seeds, unit};
 
 /// Sorted by name.
 pub(super) const BUNDLE_LOG_MARKS: &[ListedMark] = &[

@@ -1,6 +1,6 @@
 //! The coverage marks of full bookies and a full metadata store; see `mark_list.rs`.
 
-use super::mark_list::{ListedMark, scenario};
+use super::listed_mark::{ListedMark, scenario};
 
 const BOOKIES: &str = "bookies::clients_go_on_and_a_deletion_frees_space::alone_at_level_7";
 const CONSUMED: &str = "bookies::consuming_frees_space::alone_at_level_6";

@@ -1,6 +1,6 @@
 //! The coverage marks of Kafka's partitions and transactions; see `mark_list.rs`.
 
-use super::mark_list::{ListedMark, seeds, unit};
+use super::listed_mark::{ListedMark, seeds, unit};
 
 /// Sorted by name.
 pub(super) const KAFKA_MARKS: &[ListedMark] = &[

@@ -9,64 +9,12 @@ use super::availability_marks::AVAILABILITY_MARKS;
 use super::bundle_log_marks::BUNDLE_LOG_MARKS;
 use super::full_store_marks::FULL_STORE_MARKS;
 use super::kafka_marks::KAFKA_MARKS;
-
-#[derive(Clone, Debug)]
-pub struct ListedMark {
-    /// Name in the code.
-    pub name: &'static str,
-    pub reach: Reach,
-}
-
-/// The kind of test that must reach a mark.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reach {
-    /// A swarm campaign with this many seeds. Derived from the share of a few hundred seeds that
-    /// reached the mark, so that less than one campaign in a million misses it.
-    Seeds(u64),
-    /// A unit test of the library, by a part of its name.
-    Unit(&'static str),
-    /// A scripted scenario in the test binary `sim-tests`, by a part of its name.
-    Scenario(&'static str),
-    /// A property test in the test binary `proptests`, by a part of its name. Its cases are always
-    /// the same.
-    Property(&'static str),
-    /// No test yet, because the branch is hard to reach. The text describes what it takes.
-    Hard(&'static str),
-}
-
-impl Reach {
-    /// Returns the number of seeds after which a campaign fails if it has not reached the mark.
-    pub const fn seeds(self) -> Option<u64> {
-        match self {
-            Self::Seeds(seeds) => Some(seeds),
-            Self::Unit(_) | Self::Scenario(_) | Self::Property(_) | Self::Hard(_) => None,
-        }
-    }
-}
+pub use super::listed_mark::{ListedMark, Reach};
+use super::listed_mark::{hard, property, scenario, seeds, unit};
 
 /// Returns the listed marks missing from `visited`.
 pub fn unreached(visited: &BTreeMap<String, u64>) -> impl Iterator<Item = &'static ListedMark> {
     MARKS.iter().filter(|mark| !visited.contains_key(mark.name))
-}
-
-pub(super) const fn seeds(seeds: u64, name: &'static str) -> ListedMark {
-    ListedMark { name, reach: Reach::Seeds(seeds) }
-}
-
-pub(super) const fn unit(tests: &'static str, name: &'static str) -> ListedMark {
-    ListedMark { name, reach: Reach::Unit(tests) }
-}
-
-pub(super) const fn scenario(tests: &'static str, name: &'static str) -> ListedMark {
-    ListedMark { name, reach: Reach::Scenario(tests) }
-}
-
-const fn property(tests: &'static str, name: &'static str) -> ListedMark {
-    ListedMark { name, reach: Reach::Property(tests) }
-}
-
-pub(super) const fn hard(why: &'static str, name: &'static str) -> ListedMark {
-    ListedMark { name, reach: Reach::Hard(why) }
 }
 
 /// The lists of marks, each sorted by name.

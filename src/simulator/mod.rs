@@ -3,6 +3,7 @@
 
 /// The phase in which nodes stay away.
 pub mod absence;
+pub mod absence_choice;
 mod availability_marks;
 pub mod branch;
 mod bundle_log_marks;
@@ -35,6 +36,7 @@ mod kafka_marks;
 /// The recorded history of direct clients of ledgers.
 pub mod ledger_history;
 /// Recovery times and their baseline.
+mod listed_mark;
 pub mod liveness;
 /// Every coverage mark and the kind of test that must reach it.
 pub mod mark_list;

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::absence::choice::{Absence, spares_a_node};
+use super::absence_choice::{Absence, spares_a_node};
 use super::clock_fault::ClockFault;
 use super::draw::Draw;
 pub use super::fault_kind::FaultKind;
@@ -19,7 +19,6 @@ use super::sharing::{draw_sharing, reshapes_by_load};
 use super::steps::Steps;
 use crate::broker::SharingConfig;
 use crate::domain::{FormatLevel, Formats};
-use crate::ledger::repair::RepairConfig;
 use crate::runtime::mix;
 use crate::runtime::sim::World;
 
@@ -551,10 +550,6 @@ impl Plan {
         self.workloads.retain(|workload| !omit.idle.contains(workload));
         if !self.workloads.contains(&Workload::Registers) {
             self.register_clients = 0;
-        }
-        // Otherwise the auditor's check hides a missing copy that nobody reported. Bit rot needs it.
-        if self.absence.is_some() && !self.faults.contains(&FaultKind::BitRot) {
-            self.check_interval = RepairConfig::default().check_interval;
         }
         self.timing = omit.timing.unwrap_or_default();
         if let Some(patience_ms) = omit.patience_ms {

@@ -381,7 +381,12 @@ async fn a_journal_whose_disk_is_nearly_full_takes_no_new_ledgers() {
     };
     let end = refused(two).await;
     assert!(!bookie.stats().read_only);
-    add(&bookie, AddBatch { recovery: true, ..batch(two, end..end + 1, 10) }).await.unwrap();
+    add(
+        &bookie,
+        AddBatch { recovery: true, priority: Priority::Critical, ..batch(two, end..end + 1, 10) },
+    )
+    .await
+    .unwrap();
     bookie.last_add_confirmed(LedgerId(two), CREATOR, true).await.unwrap();
     add(&bookie, batch(one, 1..2, 10)).await.unwrap();
     for ledger in 100..120 {

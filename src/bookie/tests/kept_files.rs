@@ -191,7 +191,8 @@ fn a_lower_format_level_keeps_nothing() {
 fn files_are_settled_early_while_there_is_room_for_the_copies() {
     run(config(), |machine| async move {
         machine.fill(&[1], 1000).await;
-        machine.faults.free_space.store(LOW / 2, Ordering::SeqCst);
+        // Copies on a full disk leave this much free.
+        machine.faults.free_space.store(LOW / 16, Ordering::SeqCst);
         machine.world.sleep(KEEP_TIME / 8).await;
         assert_eq!(machine.copied(), 0);
         machine.faults.free_space.store(2 * LOW, Ordering::SeqCst);

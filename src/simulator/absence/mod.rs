@@ -3,7 +3,6 @@
 //! absent nodes return. Meanwhile a node that says it is ready must serve, and a node that says it is safe
 //! to restart is stopped.
 
-pub mod choice;
 mod health;
 mod kafka;
 mod operations;
@@ -12,13 +11,13 @@ use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
 
+use super::absence_choice::{Absence, choose, is_tolerable};
 use super::checkers::{Finding, REPLICATION_AFTER_RETURN};
 use super::clients::{Machine, Outcome, SETTLE, Stage};
 use super::plan::FaultKind;
 use super::run::Run;
 use super::workloads::{WorkloadContext, publish};
 use crate::runtime::{Random, Shutdown};
-use choice::{Absence, choose, is_tolerable};
 use health::{DETECTION_LIMIT, Host, SAFE_TO_RESTART};
 use operations::Operation;
 

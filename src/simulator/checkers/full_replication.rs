@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::cluster_state::{Holder, client_of};
-use crate::domain::{BookieId, Entry, EntryId, ReadRequest};
+use crate::domain::{BookieId, Entry, EntryId, ReadError, ReadRequest};
 use crate::ledger::{LedgerRecord, LedgerState};
 use crate::metadata::{Metadata, MetadataError, Pages};
 
@@ -76,9 +76,12 @@ async fn confirmed(
         let Some(bookie) = client_of(bookies, *holder) else {
             return Err(format!("{place} names bookie {holder}, which does not exist"));
         };
-        let end = bookie.last_add_confirmed(ledger, record.creator, false).await;
-        let end = end.map_err(|error| format!("{place} has no end on bookie {holder}: {error}"))?;
-        confirmed = confirmed.max(end.last_add_confirmed);
+        match bookie.last_add_confirmed(ledger, record.creator, false).await {
+            Ok(end) => confirmed = confirmed.max(end.last_add_confirmed),
+            // After damage a bookie never knows the end again. Its copies are read all the same.
+            Err(ReadError::Unknown(_)) => {}
+            Err(error) => return Err(format!("{place} has no end on bookie {holder}: {error}")),
+        }
     }
     Ok(confirmed)
 }

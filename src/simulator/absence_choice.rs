@@ -1,9 +1,9 @@
 //! The choice of the nodes that stay away, and of the fault that keeps them away.
 
+use super::draw::Draw;
+use super::shape::Shape;
 use crate::node::Roles;
 use crate::runtime::Random;
-use crate::simulator::draw::Draw;
-use crate::simulator::shape::Shape;
 
 /// Share of the swarms with faults that draw an absence. Some of them cannot spare a node, so about half
 /// of all swarms have one.
@@ -40,7 +40,7 @@ impl Absence {
     ];
 
     /// Returns the fault of a seed, if it has one.
-    pub(in crate::simulator) fn draw(draw: &Draw) -> Option<Self> {
+    pub(super) fn draw(draw: &Draw) -> Option<Self> {
         draw.chance("stays away", ABSENCE_PERCENT).then(|| draw.pick("absence", &Self::ALL))
     }
 
@@ -76,7 +76,7 @@ pub(super) fn is_tolerable(shape: Shape, away: impl Iterator<Item = Roles> + Clo
 }
 
 /// Returns whether a cluster of this shape can spare any node.
-pub(in crate::simulator) fn spares_a_node(shape: Shape) -> bool {
+pub(super) fn spares_a_node(shape: Shape) -> bool {
     shape.roles().into_iter().any(|roles| is_tolerable(shape, std::iter::once(roles)))
 }
 
