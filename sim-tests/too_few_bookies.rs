@@ -139,6 +139,29 @@ fn with_two_of_three_away_nothing_is_acknowledged() {
     );
 }
 
+/// Striped over all three, a write set would have lost its ack quorum, and no bookie could replace the one
+/// that is away.
+#[test]
+fn a_ledger_that_needs_every_copy_leaves_a_spare_bookie() {
+    scenario_with(
+        Topology::Swarm,
+        |plan| {
+            on_bookies(plan, 3);
+            plan.shape.quorum = Quorum { ensemble: 3, write: 2, ack: 2 };
+        },
+        |mut stage| async move {
+            stage.keep_everything().await;
+            let mut acknowledged = stage.publish(5).await;
+            for name in ["bookie-0", "bookie-1", "bookie-2"] {
+                take_away(&mut stage, &[name]);
+                acknowledged.extend(publish_on(&mut stage, 15).await);
+                bring_back(&mut stage, &[name]).await;
+            }
+            stage.all_there(&acknowledged).await;
+        },
+    );
+}
+
 #[test]
 fn with_two_of_five_away_new_ledgers_are_spread_over_three() {
     scenario_with(

@@ -23,7 +23,7 @@ fn a_writer_that_dies_at_any_moment_of_an_append_loses_nothing() {
 #[test]
 fn nothing_is_confirmed_over_a_hole() {
     story!(P2, I5)
-        .bookies(5)
+        .bookies(6)
         .quorum(5, 2, 2)
         .writer("w")
         .writes("w", 5)

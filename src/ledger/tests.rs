@@ -57,7 +57,7 @@ async fn check_all(cluster: &Cluster, ledger: LedgerId, count: i64) {
 
 #[test]
 fn a_ledger_is_written_closed_and_read() {
-    for (shape, bookies) in [((1, 1, 1), 1), ((3, 3, 2), 3), ((5, 3, 2), 6), ((4, 2, 2), 4)] {
+    for (shape, bookies) in [((1, 1, 1), 1), ((3, 3, 2), 3), ((5, 3, 2), 6), ((4, 2, 2), 5)] {
         in_runtime(move || async move {
             let cluster = Cluster::new(bookies);
             let writer = written(&cluster, quorum(shape.0, shape.1, shape.2), 50).await;

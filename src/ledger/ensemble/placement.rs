@@ -190,7 +190,11 @@ pub fn choose_ensemble(
         return Err(CreateError::NotEnoughBookies { needed: ack, available });
     }
     let rack_of = |bookie| bookies.rack(bookie);
-    let widest = (ack..=ensemble.min(available)).rev().find_map(|filled| {
+    // Up to `ack - 1` bookies may fail. A write set that cannot do without them needs replacements from
+    // outside the ensemble, for its writer and for its recovery.
+    let spares = (ack - 1).saturating_sub(write - ack);
+    let usable = available.saturating_sub(spares).max(write).min(available);
+    let widest = (ack..=ensemble.min(usable)).rev().find_map(|filled| {
         let quorum = Quorum { ensemble: filled.max(write), write, ack };
         let spread = Spread { quorum, ..wished };
         let placement = Placement { writable: &writable, rack_of: &rack_of, spread };
