@@ -157,6 +157,9 @@ async fn the_last_part_of_the_reserve_is_for_deletions(mut stage: Stage) {
 async fn one_is_full(mut stage: Stage) {
     let stage = &mut stage;
     let producers = with_backlog(stage, ["before"]).await;
+    // The ledger of the cursor is created while all bookies are writable.
+    assert!(send(stage, &producers[0], 10).await);
+    assert_eq!(consume(stage, "before", 1).await, 1);
     leave_free(stage, 2, RESERVE + MEBIBYTE);
     for _ in 0..ROOM / MESSAGE_BYTES as u64 {
         assert!(send(stage, &producers[0], MESSAGE_BYTES).await);

@@ -15,6 +15,9 @@ use super::{STORE_BYTES, everywhere, restart_all};
 use crate::support::Stage;
 use crate::support::bookies::metadata;
 
+/// The size of the schemas that are deleted one by one.
+const SCHEMA_BYTES: usize = 2000;
+
 async fn size(stage: &mut Stage) -> u64 {
     // The member that is asked may be a follower.
     stage.pass(Duration::from_millis(500)).await;
@@ -36,7 +39,7 @@ async fn fill(stage: &mut Stage) {
     admin(stage, "PUT", "/persistent/t/n/parts/partitions", "3").await;
     for topic in ["plain", "soft", "hard"] {
         admin(stage, "PUT", &format!("/persistent/t/n/{topic}"), "").await;
-        assert_eq!(upload(stage, &format!("t/n/{topic}"), 2000).await, 200);
+        assert_eq!(upload(stage, &format!("t/n/{topic}"), SCHEMA_BYTES).await, 200);
     }
     admin(stage, "PUT", "/persistent/t/n/plain/subscription/s", "").await;
     for number in 0.. {
@@ -60,7 +63,7 @@ async fn delete_all(stage: &mut Stage) {
     for path in ["/persistent/t/n/soft", "/schemas/t/n/hard/schema?force=true"] {
         let before = size(stage).await;
         admin(stage, "DELETE", path, "").await;
-        assert!(size(stage).await < before, "{path} frees nothing");
+        assert!(size(stage).await + SCHEMA_BYTES as u64 / 2 < before, "{path} keeps the schema");
     }
     admin(stage, "DELETE", "/namespaces/t/n?force=true", "").await;
     admin(stage, "DELETE", "/tenants/t", "").await;
