@@ -80,7 +80,11 @@ impl Availability {
         // No bookie can be replaced without metadata. On the smaller side of a partition, an ack
         // quorum of bookies is not an ack quorum of every open ledger.
         let unreachable = registered.saturating_sub(reachable);
-        reachable < ack || (unreachable > write - ack && unreachable > reachable)
+        let tolerated = write - ack;
+        // The mean number of unreachable bookies in a write set, rounded, is more than is tolerated.
+        let most_ledgers_stall = 2 * write * unreachable > registered * (2 * tolerated + 1);
+        reachable < ack
+            || (unreachable > tolerated && (unreachable > reachable || most_ledgers_stall))
     }
 
     /// Returns the reason the broker is not ready, if there is one.
@@ -127,6 +131,14 @@ mod tests {
         assert_eq!(ticks_until_isolated(seen(false, 1, 3)), Some(TICKS_WITHOUT_SESSION));
         assert_eq!(ticks_until_isolated(seen(false, 2, 5)), Some(TICKS_WITHOUT_SESSION));
         assert_eq!(ticks_until_isolated(seen(true, 1, 3)), Some(TICKS_WITH_SESSION));
+    }
+
+    #[test]
+    fn a_broker_without_a_session_is_cut_off_if_most_ledgers_need_an_unreachable_bookie() {
+        let availability = Availability::new(Quorum::new(2, 2, 2).unwrap());
+        assert!(availability.is_cut_off(seen(false, 2, 3)));
+        assert!(!availability.is_cut_off(seen(false, 9, 10)));
+        assert!(!availability.is_cut_off(seen(true, 2, 3)), "it can replace the bookie");
     }
 
     #[test]
